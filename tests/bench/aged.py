@@ -16,9 +16,7 @@ The exit status is 1 if a cost grows faster, or a target is missed.
 """
 
 import argparse
-import os
 import sys
-import tempfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -31,6 +29,7 @@ from object_stores import use_dummy_credentials  # noqa: E402
 from peers import Peers  # noqa: E402
 from report import Report  # noqa: E402
 from server import announce  # noqa: E402
+from setups import new_folder  # noqa: E402
 
 COLUMNS = (*NOISE, "seconds")
 # Operation, stage, figure, and the limit that it must stay below.
@@ -122,11 +121,9 @@ def main() -> int:
     args, report = parser.parse_args(), Report()
     use_dummy_credentials()
     announce("Oxbow", dict(setting.split("=") for setting in SETTINGS))
-    with tempfile.TemporaryDirectory(prefix="oxbow-aged-", dir=os.environ.get("TMPDIR", "/var/tmp")) as folder:
-        Path(folder).chmod(0o711)  # otherwise root's PostgreSQL has its data in /tmp, which may be another disk
-        with Peers(args.keep or Path(folder)) as peers:
-            for store in args.stores:
-                run_store(report, store, args, peers)
+    with new_folder() as folder, Peers(args.keep or folder) as peers:
+        for store in args.stores:
+            run_store(report, store, args, peers)
     return 1 if report.missed else 0
 
 

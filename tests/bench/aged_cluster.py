@@ -14,12 +14,14 @@ from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
-from brokers import Brokers, Member
+from brokers import Member
 from golden.wirefmt import crc32c
+from cluster import Cluster
 from link import Link, Tap
 from memory_bucket import Answer, MemoryBucket
 from peers import Peers
 from protocol import Connection, varint
+from setups import DELAYS
 from waiting import wait_for
 
 Costs = collections.Counter[str]
@@ -31,7 +33,6 @@ ROUND_MS = 4 * 3600 * 1000  # between the timestamps of two rounds
 WIDE_PARTITIONS = 100  # of each topic without history
 ROUNDS, SLOW_PARTITIONS, OLD_GROUPS = 1100, 4, 8  # the usual history, of six months
 PARTITIONS, GROUPS = 5000, 300  # the usual numbers without history
-DELAYS = {"PUT": 0.1, "GET": 0.03, "LIST": 0.03, "DELETE": 0.03}
 SQL_DELAY = 0.001
 PATIENCE = 300
 ROLLING = "managedLedgerMaxEntriesPerLedger=1", "managedLedgerMinLedgerRolloverTimeMinutes=0"
@@ -94,15 +95,16 @@ class SqlLink(Link):
         return count
 
 
-class Embedded(Brokers):
+class Embedded(Cluster):
     """One broker, with the embedded store and embedded metadata."""
 
     size = 1
     swept = "mledger.sweep.done"
 
-    def __init__(self, folder: Path) -> None:
-        super().__init__(folder)
-        self.members = [self.enter_context(Member(folder / f"broker-{index}")) for index in range(self.size)]
+    def __init__(self, folder: Path, peers: Peers | None = None) -> None:
+        super().__init__(folder, metadata="", storage="", peers=peers, member=Member, benchmark=True)
+        for _ in range(self.size):
+            self.add()
         self.topics: dict[str, int] = {}  # and their partitions
         self.groups: dict[str, str] = {}  # and the topics that they read
         self.times_ms = range(0)  # of the rounds
@@ -295,8 +297,8 @@ class OnBucket(Embedded):
     swept = "bucket.sweep.done"
 
     def __init__(self, folder: Path, peers: Peers, delayed: bool = True) -> None:
-        super().__init__(folder)
-        self.peers, self.delayed, self.postgres = peers, delayed, peers.postgres()
+        super().__init__(folder, peers)
+        self.delayed, self.postgres = delayed, peers.postgres()
         self.callback(lambda: self.postgres.kill())
         self.bucket = self.enter_context(CountingBucket({}))
         self.link = self.enter_context(SqlLink(lambda: self.postgres.port))

@@ -9,20 +9,19 @@ import argparse
 import json
 import statistics
 import sys
-import tempfile
 import time
 from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / folder) for folder in ("lib", "interop", "peers", "kafka", "../tools")]
-from beside_pulsar import SCRATCH, Bench, cpu_seconds, start_oxbow  # noqa: E402
+from beside_pulsar import Bench, cpu_seconds  # noqa: E402
 from binaries import BUILD  # noqa: E402
 from kafka_server import Kafka  # noqa: E402
 from link import KafkaLink  # noqa: E402
 from mirroring import Log  # noqa: E402
 from oxbowd import Broker  # noqa: E402
-from peers import Peers  # noqa: E402
 from protocol import Connection  # noqa: E402
+from setups import new_peers, start_oxbow  # noqa: E402
 
 TARGET_SECONDS, TOPICS_AT_ONCE, TOPICS_OF_GROUP = 30, 100, 10
 
@@ -60,8 +59,7 @@ def main() -> None:
     parser.add_argument("--delay-ms", type=float, default=30)
     parser.add_argument("--rounds", type=int, default=3)
     bench = Bench(args := parser.parse_args(namespace=argparse.Namespace(build=BUILD)))
-    work = tempfile.TemporaryDirectory(dir=SCRATCH)
-    with work, Peers(Path(work.name), benchmark=True) as peers, Broker(work.name) as oxbow:
+    with new_peers() as peers, Broker(peers.directory) as oxbow:
         fill(kafka := peers.kafka(), args)
         before = cpu_seconds(start_oxbow(oxbow).process.pid)
         with KafkaLink(kafka.port, {}) as link:

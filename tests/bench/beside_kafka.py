@@ -12,20 +12,20 @@ turns. The exit status is 1 if a target is missed.
 import argparse
 import functools
 import sys
-import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
-from beside_pulsar import SCRATCH, Bench, Results, Side, cpu_seconds, resident_mb, start_oxbow  # noqa: E402
+from beside_pulsar import Bench, Results, Side, cpu_seconds, resident_mb  # noqa: E402
 from binaries import BUILD  # noqa: E402
 from confluent_kafka import Producer  # noqa: E402
 from confluent_kafka.admin import AdminClient, NewTopic  # noqa: E402
 from oxbowd import Broker  # noqa: E402
 from peers import Peers  # noqa: E402
 from release_build import RELEASE, release_build  # noqa: E402
+from setups import new_folder, start_oxbow  # noqa: E402
 
 SIZES = (100, 1024, 10240)
 PARTITIONS = 4
@@ -157,7 +157,7 @@ def main() -> None:
     parser.add_argument("--partitions", type=int, default=10000)
     bench = Bench(parser.parse_args(namespace=argparse.Namespace(build=BUILD)))
     for part in bench.args.parts:
-        with tempfile.TemporaryDirectory(dir=SCRATCH) as work, Broker(work) as oxbow:
+        with new_folder() as folder, Broker(folder) as oxbow:
             if part == "partitions":
                 many_partitions(bench, oxbow)
             elif part == "release":

@@ -21,7 +21,7 @@ TESTS = Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / folder) for folder in ("lib", "interop", "peers", "kafka", "../tools")]
 import steal  # noqa: E402
 from beside_kafka import FREE_DELETED  # noqa: E402
-from beside_pulsar import SCRATCH, Bench, Results, Side, cpu_seconds, resident_mb, start_oxbow  # noqa: E402
+from beside_pulsar import Bench, Results, Side, cpu_seconds, resident_mb  # noqa: E402
 from confluent_kafka import Producer, TopicPartition  # noqa: E402
 from kafka_server import Kafka, tool_command  # noqa: E402
 from kafka_variants import MirrorMaker, start  # noqa: E402
@@ -29,6 +29,7 @@ from mirroring import LATEST, Log, Mirror  # noqa: E402
 from oxbowd import Broker  # noqa: E402
 from peers import Peers  # noqa: E402
 from report import Median  # noqa: E402
+from setups import new_peers, start_oxbow  # noqa: E402
 from waiting import wait_for  # noqa: E402
 
 PARTITIONS, RATE, DEADLINE = 10, 5000, 300
@@ -192,8 +193,7 @@ def main() -> None:
     parser.add_argument("--partitions", type=int, default=100, help="size of the smaller failover")
     parser.add_argument("--nosync", action="store_true")
     bench = Bench(args := parser.parse_args())
-    work = tempfile.TemporaryDirectory(dir=SCRATCH)
-    with work, Peers(Path(work.name), benchmark=True) as peers, Broker(work.name) as oxbow:
+    with new_peers() as peers, Broker(peers.directory) as oxbow:
         kafka = peers.kafka(FREE_DELETED)
         start_oxbow(oxbow, *(["storeSyncPolicy=none"] if args.nosync else []))
         mirror = Mirror(oxbow).create(kafka, refresh_ms=3000)

@@ -20,7 +20,6 @@ import re
 import shutil
 import subprocess
 import sys
-import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
@@ -37,10 +36,9 @@ from peers import Peers  # noqa: E402
 from ports import HOST, free_port  # noqa: E402
 from report import Median  # noqa: E402
 from rest import request, topic_path  # noqa: E402
-from server import announce  # noqa: E402
+from setups import SCRATCH, new_peers, start_oxbow  # noqa: E402
 
 TICK = os.sysconf("SC_CLK_TCK")
-SCRATCH = os.environ.get("TMPDIR", "/var/tmp")
 CASES = ("latency", "consume", "publish", "catchup", "fanout", "perf", "memory")
 BATCHES = (1, 1000)
 BATCHED_SECONDS_MAX = 20  # a minute of batched messages can fill more than 30 GB
@@ -79,13 +77,6 @@ def wait_until_idle(seconds: float = 5) -> None:
         time.sleep(0.25)
         if busy_seconds() - before < 0.06:
             return
-
-
-def start_oxbow(broker: Broker, *settings: str) -> Broker:
-    """Starts it with its defaults instead of the tests' small segments, and prints the changed settings."""
-    announce("Oxbow", dict(setting.split("=", 1) for setting in settings))
-    broker.settings = ()
-    return broker.start(*settings)
 
 
 class SideFailedError(Exception):
@@ -335,12 +326,7 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=4, help=f"of a round; if batched, up to {BATCHED_SECONDS_MAX}")
     parser.add_argument("--warmup", type=float, default=30, help="seconds of load for Pulsar's JIT compiler")
     args = parser.parse_args(namespace=argparse.Namespace(build=BUILD))
-    with (
-        tempfile.TemporaryDirectory(prefix="oxbow-beside-", dir=SCRATCH) as work,
-        Peers(Path(work), benchmark=True) as peers,
-        Broker(work) as broker,
-        null_server() as null,
-    ):
+    with new_peers() as peers, Broker(peers.directory) as broker, null_server() as null:
         bench = Bench(args, lambda: fresh_standalone(peers))
         pulsar = fresh_standalone(peers)
         start_oxbow(broker)

@@ -19,90 +19,62 @@ import math
 import os
 import statistics
 import sys
-import tempfile
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
 import steal  # noqa: E402
-from beside_pulsar import cpu_seconds, resident_mb, start_oxbow  # noqa: E402
+from beside_pulsar import cpu_seconds, resident_mb  # noqa: E402
 from binaries import BUILD, run  # noqa: E402
-from bucket_proxy import BucketProxy  # noqa: E402
 from confluent_kafka import Consumer, Producer, TopicPartition  # noqa: E402
-from kafka_variants import start  # noqa: E402
 from moves import finish, load  # noqa: E402
-from object_stores import Bucket, MinIO, use_dummy_credentials  # noqa: E402
+from object_stores import use_dummy_credentials  # noqa: E402
 from oxbowd import Broker  # noqa: E402
-from peers import Peers  # noqa: E402
 from report import Median, Report  # noqa: E402
+from setups import DELAYS, MinioCluster  # noqa: E402
 from switching import KEEP, fill_topics  # noqa: E402
 from waiting import wait_for  # noqa: E402
 
-DELAYS = {"PUT": 0.1, "GET": 0.03, "LIST": 0.03, "DELETE": 0.03}
 DOLLARS_PER_MILLION = {"PUT": 5, "LIST": 5, "GET": 0.4, "DELETE": 0}  # assumed, after S3 Standard
 MONTH_SECONDS = 30 * 86400
 BROKERS = 3  # of the cluster for which the part `requests` gives its counts
 CACHE = "managedLedgerCacheSizeMB=256"  # by default it grows with the machine's memory
+JOURNAL = "oxbow/j/"  # the objects that wait to be repacked
 WINDOW_GB = 2.15  # the default of bucketRepackWindowSizeMB
 
 
-@dataclass
-class Site:
-    broker: Broker
-    bucket: Bucket
-    proxy: BucketProxy
-
-    @property
-    def uri(self) -> str:
-        return self.bucket.uri(endpoint=self.proxy.url)
-
-    def publish(self, mb_per_second: float, seconds: float, kafka: bool = False, **options: Any) -> Any:
-        """Starts oxbow-bench with messages of 1 KiB."""
-        words = {name.replace("_", "-"): value for name, value in options.items()}
-        words["service-url"] = f"kafka://{self.broker.bootstrap}" if kafka else self.broker.url
-        return load(self.broker, round(mb_per_second * 1e6 / 1024), seconds, **words)
-
-    def cpu_seconds(self) -> dict[str, float]:
-        pids = {"the broker": self.broker.process.pid, "MinIO": self.bucket.store.process.pid, "the proxy": os.getpid()}
-        return {name: cpu_seconds(pid) for name, pid in pids.items()}
-
-    @contextlib.contextmanager
-    def watch_cpu(self, report: Report, part: str) -> Iterator[None]:
-        """Shows whether the machine was the limit."""
-        before, begun = self.cpu_seconds(), time.monotonic()
-        yield
-        for name, seconds in self.cpu_seconds().items():
-            report.line(f"{part}: CPU of {name}", (seconds - before[name]) / (time.monotonic() - begun), "cores")
-
-    def journal(self) -> dict[str, int]:
-        """The objects that wait to be repacked."""
-        return self.bucket.keys("oxbow/j/")
-
-    def wait_for_repacking(self, keys: set[str]) -> None:
-        wait_for(lambda: not keys & self.journal().keys(), "repacking", 3600, 1)
+def publish(broker: Broker, mb_per_second: float, seconds: float, kafka: bool = False, **options: Any) -> Any:
+    """Starts oxbow-bench with messages of 1 KiB."""
+    words = {name.replace("_", "-"): value for name, value in options.items()}
+    words["service-url"] = f"kafka://{broker.bootstrap}" if kafka else broker.url
+    return load(broker, round(mb_per_second * 1e6 / 1024), seconds, **words)
 
 
 @contextlib.contextmanager
-def new_site(args: argparse.Namespace, *settings: str, on_disk: bool = False) -> Iterator[Site]:
-    with (
-        tempfile.TemporaryDirectory(prefix="oxbow-buckets-", dir=os.environ.get("TMPDIR", "/var/tmp")) as work,
-        Peers(Path(work), benchmark=True) as peers,
-        BucketProxy((minio := start(peers, MinIO(Path(work, "minio"), benchmark=True))).port) as proxy,
-        Broker(work) as broker,
-    ):
-        proxy.delays, proxy.slow_puts = dict(DELAYS), args.slow_puts
-        site = Site(broker, minio.new_bucket(), proxy)
-        start_oxbow(broker, *KEEP, CACHE, *settings, *args.set, *([] if on_disk else [f"storageUrl={site.uri}"]))
-        try:
-            yield site
-        except BaseException:
-            print(f"The end of the broker's log:\n{broker.log()[-3000:]}")
-            raise
+def watch_cpu(cluster: MinioCluster, report: Report, part: str) -> Iterator[None]:
+    """Shows whether the machine was the limit."""
+    servers = {"the broker": cluster.members[0], "MinIO": cluster.bucket.store}
+    pids = {name: server.process.pid for name, server in servers.items()} | {"the proxy": os.getpid()}
+    before, begun = {name: cpu_seconds(pid) for name, pid in pids.items()}, time.monotonic()
+    yield
+    for name, pid in pids.items():
+        report.line(f"{part}: CPU of {name}", (cpu_seconds(pid) - before[name]) / (time.monotonic() - begun), "cores")
+
+
+def wait_for_repacking(cluster: MinioCluster) -> None:
+    waiting = cluster.bucket.keys(JOURNAL).keys()
+    wait_for(lambda: not waiting & cluster.bucket.keys(JOURNAL).keys(), "repacking", 3600, 1)
+
+
+@contextlib.contextmanager
+def started(args: argparse.Namespace, *settings: str) -> Iterator[tuple[MinioCluster, Broker]]:
+    with MinioCluster(*KEEP, CACHE, *settings, *args.set, metadata="") as cluster:
+        cluster.proxy.slow_puts = args.slow_puts
+        yield cluster, cluster.start(1)[0]
 
 
 def ms(results: list[Any], key: str, which: str = "latencyUs") -> Median:
@@ -117,13 +89,13 @@ def at_least(report: Report, what: str, value: float, unit: str, least: float, r
 
 
 def latency(report: Report, args: argparse.Namespace) -> None:
-    with new_site(args) as site, site.watch_cpu(report, "latency"):
-        measure_latency(report, args, site)
+    with started(args) as (cluster, broker), watch_cpu(cluster, report, "latency"):
+        measure_latency(report, args, broker)
 
 
-def measure_latency(report: Report, args: argparse.Namespace, site: Site) -> None:
+def measure_latency(report: Report, args: argparse.Namespace, broker: Broker) -> None:
     options = {"topics": args.partitions, "consumers": 1, "batch": 100, "warmup": f"{min(args.seconds, 5):.0f}s"}
-    results = steal.each(args.rounds, lambda: finish(site.publish(10, args.seconds, kafka=True, **options)))
+    results = steal.each(args.rounds, lambda: finish(publish(broker, 10, args.seconds, kafka=True, **options)))
     what = f"10 MB/s to {args.partitions} partitions"
     report.line(f"{what}: produce p50", ms(results, "p50"), "ms", 300)
     report.line(f"{what}: produce p99", ms(results, "p99"), "ms", 800)
@@ -134,17 +106,16 @@ def sustained(report: Report, args: argparse.Namespace) -> None:
     """Retention keeps more than three windows, so all data is repacked. The first third of the run is its warm-up."""
     topics, memory, backlog = 16, [], []
     retention = json.dumps({"retentionTimeInMinutes": -1, "retentionSizeInMB": 8000 // topics})
-    with new_site(
-        args, "managedLedgerMinLedgerRolloverTimeMinutes=0", "managedLedgerMaxSizePerLedgerMbytes=128"
-    ) as site:
-        site.broker.must("POST", "namespaces/public/default/retention", retention)
-        pid = site.broker.process.pid
-        publisher = site.publish(50, args.minutes * 60, topics=topics, consumers=1, batch=100, batch_delay="20ms")
-        with site.watch_cpu(report, "sustained"), ThreadPoolExecutor() as pool:
+    rolling = "managedLedgerMinLedgerRolloverTimeMinutes=0", "managedLedgerMaxSizePerLedgerMbytes=128"
+    with started(args, *rolling) as (cluster, broker):
+        broker.must("POST", "namespaces/public/default/retention", retention)
+        pid = broker.process.pid
+        publisher = publish(broker, 50, args.minutes * 60, topics=topics, consumers=1, batch=100, batch_delay="20ms")
+        with watch_cpu(cluster, report, "sustained"), ThreadPoolExecutor() as pool:
             ending = pool.submit(publisher.communicate)
             while time.sleep(min(5, args.minutes * 2)) or not ending.done():
                 memory.append(resident_mb(pid))
-                backlog.append(sum(site.journal().values()) / 1e9)
+                backlog.append(sum(cluster.bucket.keys(JOURNAL).values()) / 1e9)
         result, peak = json.loads(ending.result()[0]), resident_mb(pid, "VmHWM")
     third = len(memory) // 3
     # An open-loop load that the broker cannot take shows as latency.
@@ -168,27 +139,27 @@ def sustained(report: Report, args: argparse.Namespace) -> None:
 
 def replay(report: Report, args: argparse.Namespace) -> None:
     topic, count = "persistent://public/default/old", 0
-    with new_site(args) as site:
+    with started(args) as (cluster, broker):
 
         def p99() -> float:
-            return ms([finish(site.publish(1, args.seconds / 3, batch=100))], "p99")
+            return ms([finish(publish(broker, 1, args.seconds / 3, batch=100))], "p99")
 
-        site.proxy.delays.clear()  # only while the topic is filled
+        cluster.proxy.delays.clear()  # only while the topic is filled
         while count * 1024 < args.gb * 1e9:
             options = {"topic": topic, "batch": 100, "window": 30000, "warmup": "0s"}
-            count += finish(site.publish(0, min(10, args.gb * 5), **options))["done"]
-        site.broker.restart()
-        site.wait_for_repacking(set(site.journal()))
-        site.broker.restart()
-        site.proxy.delays.update(DELAYS)
+            count += finish(publish(broker, 0, min(10, args.gb * 5), **options))["done"]
+        broker.restart()
+        wait_for_repacking(cluster)
+        broker.restart()
+        cluster.proxy.delays.update(DELAYS)
         alone, beside = Median(p99() for _ in range(args.rounds)), []
-        gets = site.proxy.requests["GET"]
-        words = "--service-url", site.broker.url, "--topic", topic, "--messages", count, "-o", "json"
+        gets = cluster.proxy.requests["GET"]
+        words = "--service-url", broker.url, "--topic", topic, "--messages", count, "-o", "json"
         with ThreadPoolExecutor() as pool:
             reading = pool.submit(run, "oxbow-bench", "drain", *words, timeout=None)
             while not reading.done():
                 beside.append(p99())
-        result, gets = json.loads(reading.result().stdout), site.proxy.requests["GET"] - gets
+        result, gets = json.loads(reading.result().stdout), cluster.proxy.requests["GET"] - gets
     at_least(report, f"replay of {count * 1024 / 1e9:.1f} GB", result["mbPerSecond"], "MB/s", 50)
     report.line("replay: GETs for each MiB", gets / (count / 1024), "", 1)
     meanwhile = Median(beside[:-1] or beside)  # the last window outlasts the replay
@@ -206,15 +177,15 @@ def expected_requests(mb_per_second: float, partitions: int, window: float) -> d
 def count_requests(args: argparse.Namespace, mb_per_second: float, idle_topics: int) -> dict[str, float]:
     """Per second, for a load that ends just before its window is repacked, and for that repacking."""
     seconds = args.window_seconds - 2
-    with new_site(args, f"bucketRepackIntervalSeconds={args.window_seconds}") as site:
+    with started(args, f"bucketRepackIntervalSeconds={args.window_seconds}") as (cluster, broker):
         if idle_topics:
-            fill_topics(site.broker, idle_topics)
-            site.wait_for_repacking(set(site.journal()))
-        before = Counter(site.proxy.requests)
+            fill_topics(broker, idle_topics)
+            wait_for_repacking(cluster)
+        before = Counter(cluster.proxy.requests)
         options = {"topics": args.partitions // BROKERS, "consumers": 1, "batch": 100}
-        finish(site.publish(mb_per_second / BROKERS, seconds, kafka=True, **options))
-        site.wait_for_repacking(set(site.journal()))
-        return {kind: BROKERS * (site.proxy.requests[kind] - before[kind]) / seconds for kind in DOLLARS_PER_MILLION}
+        finish(publish(broker, mb_per_second / BROKERS, seconds, kafka=True, **options))
+        wait_for_repacking(cluster)
+        return {kind: BROKERS * (cluster.proxy.requests[kind] - before[kind]) / seconds for kind in DOLLARS_PER_MILLION}
 
 
 def requests(report: Report, args: argparse.Namespace) -> None:
@@ -250,8 +221,8 @@ def median_ms(action: Callable[[int], object], count: int) -> Median:
 
 
 def commits(report: Report, args: argparse.Namespace) -> None:
-    with new_site(args) as site:
-        address = {"bootstrap.servers": site.broker.bootstrap}
+    with started(args) as (_, broker):
+        address = {"bootstrap.servers": broker.bootstrap}
         producer, consumer = Producer(address | {"transactional.id": "t"}), Consumer(address | {"group.id": "g"})
 
         def commit(offset: int) -> None:
@@ -274,22 +245,22 @@ def commits(report: Report, args: argparse.Namespace) -> None:
 def switch(report: Report, args: argparse.Namespace) -> None:
     steps = [(verb, target) for target in ("cloud", "default") for verb in ("switch", "move-data")]
     options = {"topics": max(1, args.partitions // 10), "consumers": 1}
-    with new_site(args, on_disk=True) as site:
+    with started(args, "storageUrl=") as (cluster, broker):  # it begins on the embedded store
 
         def during(step: tuple[str, str]) -> dict[str, float]:
             """The load restarts if the step outlasts it."""
-            publisher, results = site.publish(2, args.seconds / 3, **options), []
+            publisher, results = publish(broker, 2, args.seconds / 3, **options), []
             time.sleep(1)  # the warm-up is over by then
             with ThreadPoolExecutor() as pool:
-                moving = pool.submit(site.broker.ctl, "storage", *step, "--wait", timeout=None)
+                moving = pool.submit(broker.ctl, "storage", *step, "--wait", timeout=None)
                 results.append(finish(publisher))
                 while not moving.done():
-                    results.append(finish(site.publish(2, args.seconds / 3, warmup="0s", **options)))
+                    results.append(finish(publish(broker, 2, args.seconds / 3, warmup="0s", **options)))
                 moving.result()
             return {"gap": max(r["pauseMs"]["max"] for r in results), "wait": max(ms(results, "max").rounds)}
 
-        finish(site.publish(2, 1, **options))  # creates the topics
-        site.broker.ctl("storage", "register", "cloud", "--uri", site.uri)
+        finish(publish(broker, 2, 1, **options))  # creates the topics
+        broker.ctl("storage", "register", "cloud", "--uri", cluster.bucket.uri(endpoint=cluster.proxy.url))
         rounds = steal.each(args.rounds, lambda: [during(step) for step in steps])
     for (verb, target), results in zip(steps, zip(*rounds, strict=True), strict=True):
         what = f"{verb} to the {'bucket' if target == 'cloud' else 'disk'}: longest wait for a receipt"

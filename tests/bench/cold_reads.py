@@ -16,22 +16,17 @@ import json
 import random
 import subprocess
 import sys
-import tempfile
 from pathlib import Path
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
 import jvm  # noqa: E402
 import shipped  # noqa: E402
-from beside_pulsar import SCRATCH, Bench, Results  # noqa: E402
+from beside_pulsar import Bench, Results  # noqa: E402
 from brokers import Member  # noqa: E402
-from buckets import DELAYS  # noqa: E402
-from cluster import Cluster  # noqa: E402
 from confluent_kafka.admin import AdminClient, NewTopic  # noqa: E402
 from deviations import Needed  # noqa: E402
-from memory_bucket import MemoryBucket  # noqa: E402
 from object_stores import use_dummy_credentials  # noqa: E402
-from peers import Peers  # noqa: E402
-from postgres import Postgres  # noqa: E402
+from setups import DELAYS, MemoryCluster  # noqa: E402
 from transfers import progress  # noqa: E402
 from waiting import wait_for  # noqa: E402
 
@@ -41,28 +36,25 @@ MOVED_RECORDS = 60  # of each partition
 LEDGER_FOR_EACH = "managedLedgerMaxEntriesPerLedger=1", "managedLedgerMinLedgerRolloverTimeMinutes=0"
 
 
-class Site(contextlib.ExitStack):
+class ColdCluster(MemoryCluster):
     """A cluster with one topic. Its bucket and its database answer at once until `slow_down`."""
 
-    def __init__(self, folder: Path, postgres: Postgres, java: subprocess.Popen[str], settings: list[str]) -> None:
-        super().__init__()
-        self.java = java
-        self.bucket = self.enter_context(MemoryBucket(dict.fromkeys(DELAYS, 0.0)))
-        stores = {"metadata": postgres, "storage": self.bucket.uri}
-        self.brokers = self.enter_context(Cluster(folder, *settings, **stores, delays={"database": 0}, benchmark=True))
+    def __init__(self, java: subprocess.Popen[str], *settings: str) -> None:
+        super().__init__(*settings, delays={"database": 0})
+        self.java, self.bucket.delays = java, dict.fromkeys(DELAYS, 0.0)
 
     def slow_down(self) -> None:
         self.bucket.delays = DELAYS
-        self.brokers.delay(database=0.001)
+        self.delay(database=0.001)
 
     def create_topic(self, partitions: int) -> None:
-        admin = AdminClient({"bootstrap.servers": self.brokers.running()[0].bootstrap})
+        admin = AdminClient({"bootstrap.servers": self.running()[0].bootstrap})
         admin.create_topics([NewTopic(TOPIC, partitions)])[TOPIC].result()
 
     def run(self, *words: object) -> Results:
         """Gives ColdReads.java a line, and adds what the brokers have fetched meanwhile to its answer."""
         gets, fetched = self.bucket.requests["GET"], self.bucket.bytes["GET"]
-        print(self.brokers.running()[0].bootstrap, TOPIC, *words, file=self.java.stdin, flush=True)
+        print(self.running()[0].bootstrap, TOPIC, *words, file=self.java.stdin, flush=True)
         line = self.java.stdout.readline()
         assert line, "the client has failed"
         progress(f"{words[0]}: {line.strip()}")
@@ -70,29 +62,29 @@ class Site(contextlib.ExitStack):
         return json.loads(line) | costs
 
     def start_writer(self, partitions: int, *settings: str) -> Member:
-        (broker,) = self.brokers.start(1, "bucketFlushIntervalMs=5", *settings)
+        (broker,) = self.start(1, "bucketFlushIntervalMs=5", *settings)
         self.create_topic(partitions)
         return broker
 
     def repack_and_restart(self) -> None:
         """The leader repacks the journal of a broker that has stopped, all at once and so into full blocks."""
-        self.brokers.stop()
-        self.brokers.start(1, "bucketRepackIntervalSeconds=1")
+        self.stop()
+        self.start(1, "bucketRepackIntervalSeconds=1")
         wait_for(lambda: not self.bucket.megabytes("oxbow/j/"), "the journal is repacked", 120)
-        self.brokers.stop()
+        self.stop()
         self.slow_down()
-        self.brokers.start(1)
+        self.start(1)
 
     def write_and_move(self, partitions: int) -> None:
-        members = self.brokers.start(3)
+        members = self.start(3)
         self.create_topic(partitions)
         self.slow_down()
         self.run("write", MOVED_RECORDS, RECORD_BYTES, 5 * partitions)
         names = (f"persistent://public/default/{TOPIC}-partition-{index}" for index in range(partitions))
         choose = random.Random(1).choice
-        for name in {self.brokers.bundle(name): name for name in names}.values():
-            owner = self.brokers.owner(name)
-            self.brokers.move(name, choose([member for member in members if member is not owner]))
+        for name in {self.bundle(name): name for name in names}.values():
+            owner = self.owner(name)
+            self.move(name, choose([member for member in members if member is not owner]))
         assert not self.bucket.megabytes("oxbow/c/"), "the repack has come too early"
 
 
@@ -101,39 +93,39 @@ def add_row(bench: Bench, what: str, value: float, most: float, got: Results) ->
     bench.row(what, f"<= {most}", f"{value:.2f}", value <= most, costs)
 
 
-def ledgers(bench: Bench, site: Site, count: int) -> None:
-    broker, records = site.start_writer(1, *LEDGER_FOR_EACH), 0
+def ledgers(bench: Bench, cluster: ColdCluster, count: int) -> None:
+    broker, records = cluster.start_writer(1, *LEDGER_FOR_EACH), 0
     missing = count
     while missing > 0:  # a ledger can get a second record while its rollover is under way
-        site.run("write", missing, 200, 0)
+        cluster.run("write", missing, 200, 0)
         records += missing
         stats = broker.must("GET", f"persistent/public/default/{TOPIC}-partition-0/internalStats").json()
         missing = count - len(stats["ledgers"])
-    site.repack_and_restart()
-    got = site.run("read", records)
+    cluster.repack_and_restart()
+    got = cluster.run("read", records)
     add_row(bench, f"first record of {count:,} small ledgers, s", got["first"], 2, got)
 
 
-def moved(bench: Bench, site: Site, count: int) -> None:
-    site.write_and_move(count)
-    got = site.run("read", MOVED_RECORDS)
+def moved(bench: Bench, cluster: ColdCluster, count: int) -> None:
+    cluster.write_and_move(count)
+    got = cluster.run("read", MOVED_RECORDS)
     add_row(bench, f"{count:,} moved partitions: bytes fetched for each", got["fetched"] / got["bytes"], 2, got)
 
 
-def search(bench: Bench, site: Site, count: int) -> None:
-    site.write_and_move(count)
-    got = site.run("search", MOVED_RECORDS)
+def search(bench: Bench, cluster: ColdCluster, count: int) -> None:
+    cluster.write_and_move(count)
+    got = cluster.run("search", MOVED_RECORDS)
     add_row(bench, f"{count:,} moved partitions: offsetsForTimes, s", got["seconds"], 5, got)
 
 
-def lagging(bench: Bench, site: Site, count: int) -> None:
+def lagging(bench: Bench, cluster: ColdCluster, count: int) -> None:
     records = 5_000_000 // RECORD_BYTES
-    site.start_writer(
+    cluster.start_writer(
         count, Needed("fastWritesInNewCluster=false", "it measures only reads, of what uploads have written")
     )
-    site.run("write", records, RECORD_BYTES, 1_000_000)
-    site.repack_and_restart()
-    got = site.run("read", records)
+    cluster.run("write", records, RECORD_BYTES, 1_000_000)
+    cluster.repack_and_restart()
+    got = cluster.run("read", records)
     add_row(bench, f"{count:,} lagging partitions: bytes fetched for each", got["fetched"] / got["bytes"], 1.5, got)
 
 
@@ -151,12 +143,10 @@ def main() -> None:
     with contextlib.ExitStack() as stack:
         java = stack.enter_context(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
         stack.callback(java.kill)
-        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="oxbow-cold-reads-", dir=SCRATCH)))
-        postgres = stack.enter_context(Peers(folder, benchmark=True)).postgres()
         for name in bench.args.parts:
             measure, count = parts[name]
-            with Site(folder / name, postgres, java, [Needed(each, "--set") for each in bench.args.set]) as site:
-                measure(bench, site, round(count * bench.args.scale))
+            with ColdCluster(java, *bench.args.set) as cluster:
+                measure(bench, cluster, round(count * bench.args.scale))
     bench.report()
 
 

@@ -6,7 +6,8 @@ import time
 from typing import NamedTuple
 
 import records
-from brokers import Brokers, Member
+from brokers import Member
+from cluster import Cluster
 from memory_bucket import MemoryBucket
 from postgres import Postgres
 from promotions import TOPIC, await_round, producing, verify
@@ -41,7 +42,7 @@ def count_topics(member: Member) -> int:
     return int(member.metrics()["pulsar_broker_topics_count"])
 
 
-def measure(args: argparse.Namespace, cluster: Brokers, bucket: MemoryBucket, postgres: Postgres) -> Outcome:
+def measure(args: argparse.Namespace, cluster: Cluster, bucket: MemoryBucket, postgres: Postgres) -> Outcome:
     """Kills the broker with the most partitions."""
     bootstrap = ",".join(member.bootstrap for member in cluster.members)
     records.create(bootstrap, TOPIC, args.partitions)

@@ -15,7 +15,6 @@ import argparse
 import dataclasses
 import itertools
 import sys
-import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -24,15 +23,15 @@ from pathlib import Path
 TESTS = Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / folder) for folder in ("lib", "interop", "peers", "kafka", "demo", "../tools")]
 from beside_kafka import FREE_DELETED, write_to_each  # noqa: E402
-from beside_pulsar import SCRATCH, Bench, Results, Side, start_oxbow, wait_until_idle  # noqa: E402
+from beside_pulsar import Bench, Results, Side, wait_until_idle  # noqa: E402
 from binaries import BUILD  # noqa: E402
 from kafka_as_shipped import Cluster, produce, warm_up  # noqa: E402
 from kafka_server import Kafka  # noqa: E402
 from mirroring import Log, Mirror, until  # noqa: E402
 from oxbowd import Broker  # noqa: E402
-from peers import Peers  # noqa: E402
 from receipts import producing  # noqa: E402
 from report import Median  # noqa: E402
+from setups import new_peers, start_oxbow  # noqa: E402
 from stream import repeating  # noqa: E402
 
 RATE, PARTITIONS, BATCH_BYTES = 5000, 16, 16384
@@ -181,8 +180,7 @@ def main() -> None:
     parser.add_argument("--records", type=int, default=750_000, help="of one measurement of throughput")
     parser.add_argument("--warmup", type=float, default=25, help="seconds of load for Kafka's JIT compiler; 0: none")
     bench = Bench(args := parser.parse_args(namespace=argparse.Namespace(build=BUILD)))
-    work = tempfile.TemporaryDirectory(dir=SCRATCH)
-    with work, Peers(Path(work.name), benchmark=True) as peers, Broker(work.name) as oxbow:
+    with new_peers() as peers, Broker(peers.directory) as oxbow:
         kafka = peers.kafka(FREE_DELETED)
         if args.warmup:
             warm_up(bench, Cluster("kafka", kafka.bootstrap, [kafka.process.pid], []), args.records, args.warmup)

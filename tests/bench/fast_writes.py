@@ -35,7 +35,6 @@ import json
 import statistics
 import subprocess
 import sys
-import tempfile
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
@@ -49,9 +48,9 @@ import jvm  # noqa: E402
 import shipped  # noqa: E402
 from aged_cluster import GROUPS, OLD_GROUPS, PARTITIONS, ROUNDS, SLOW_PARTITIONS, OnBucket  # noqa: E402
 from beside_kafka import KafkaSide, write_to_each  # noqa: E402
-from beside_pulsar import SCRATCH, TICK, Bench, Medians, Results, cpu_seconds, resident_mb  # noqa: E402
-from brokers import Brokers, Member  # noqa: E402
-from buckets import CACHE, DELAYS  # noqa: E402
+from beside_pulsar import TICK, Bench, Medians, Results, cpu_seconds, resident_mb  # noqa: E402
+from brokers import Member  # noqa: E402
+from buckets import CACHE  # noqa: E402
 from committers import HeartbeatWaits, commit_each  # noqa: E402
 from confluent_kafka.admin import NewTopic  # noqa: E402
 from kafka_as_shipped import start_kafka_cluster  # noqa: E402
@@ -64,7 +63,8 @@ from postgres import NEWEST, Postgres  # noqa: E402
 from records import create, write  # noqa: E402
 from release_build import release_build  # noqa: E402
 from server import announce  # noqa: E402
-from transfers import print_warnings, progress  # noqa: E402
+from setups import BenchCluster, MemoryCluster, new_peers  # noqa: E402
+from transfers import progress  # noqa: E402
 
 
 class Figure(NamedTuple):
@@ -158,7 +158,7 @@ class Cluster(KafkaSide):
 
 
 class OxbowCluster(Cluster):
-    def __init__(self, name: str, brokers: Brokers, bucket: MemoryBucket, pair: list[Postgres]) -> None:
+    def __init__(self, name: str, brokers: BenchCluster, bucket: MemoryBucket, pair: list[Postgres]) -> None:
         self.members, self.bucket, (self.primary, self.standby) = brokers.members, bucket, pair
         self.pulsar_url = self.members[0].url
         super().__init__(name, self.members[0].bootstrap, [member.process.pid for member in self.members])
@@ -248,8 +248,7 @@ def start_aged(stack: contextlib.ExitStack, peers: Peers, settings: list[str]) -
     history.widen(PARTITIONS, GROUPS)
     history.stop()
     pair = [history.postgres, peers.postgres_standby(history.postgres)]
-    brokers = stack.enter_context(Brokers(peers.directory / "oxbow", *history.connect(aging=False), *settings))
-    stack.callback(print_warnings, brokers)
+    brokers = stack.enter_context(BenchCluster(*history.connect(aging=False), *settings, metadata="", storage=""))
     history.distribute(brokers.start(3))  # otherwise the balancer does it during the rounds
     return OxbowCluster("oxbow", brokers, history.bucket, pair)
 
@@ -258,9 +257,7 @@ def start_aged(stack: contextlib.ExitStack, peers: Peers, settings: list[str]) -
 def clusters(names: list[str], *settings: str, aged: bool = False, delay: float = 0) -> Iterator[list[Cluster]]:
     """The sides oxbow and off have a bucket each, and a schema each in the same PostgreSQL."""
     with contextlib.ExitStack() as stack:
-        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="oxbow-fast-writes-", dir=SCRATCH)))
-        folder.chmod(0o711)  # otherwise root's PostgreSQL has its data in /tmp, which may be another disk
-        peers = stack.enter_context(Peers(folder, benchmark=True))
+        peers = stack.enter_context(new_peers())
 
         @functools.cache
         def start_pair(version: int | None) -> list[Postgres]:
@@ -272,22 +269,18 @@ def clusters(names: list[str], *settings: str, aged: bool = False, delay: float 
                 nodes = start_kafka_cluster(peers)
                 return Cluster(name, nodes[0].bootstrap, [node.process.pid for node in nodes])
             changed = [*settings, *(["fastWritesInNewCluster=false"] if name == "off" else [])]
-            announce(f"Oxbow, side {name}", dict(setting.split("=", 1) for setting in changed))
             if aged and name == "oxbow":
                 return start_aged(stack, peers, changed)
-            bucket = stack.enter_context(MemoryBucket(DELAYS))
             pair = start_pair(NEWEST if name == "newest" else None)
             url = pair[0].url(pair[1], schema=name)
             if delay:
                 link = stack.enter_context(Link(pair[0].port))
                 link.delay, url = delay, url.replace(pair[0].address, link.address)
-            stores = f"metadataStoreUrl={url}", f"storageUrl={bucket.uri}"
-            brokers = stack.enter_context(Brokers(folder / name, *stores, *changed))
-            stack.callback(print_warnings, brokers)
+            brokers = stack.enter_context(MemoryCluster(*changed, metadata=url))
             if name == "released":
                 brokers.new_member = type("Released", (Member,), {"build": release_build()})
             brokers.start(3)
-            return OxbowCluster(name, brokers, bucket, pair)
+            return OxbowCluster(name, brokers, brokers.bucket, pair)
 
         yield [start(name) for name in names]
 

@@ -20,7 +20,6 @@ import re
 import resource
 import subprocess
 import sys
-import tempfile
 import time
 from contextlib import ExitStack
 from pathlib import Path
@@ -28,14 +27,14 @@ from pathlib import Path
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
 import shipped  # noqa: E402
 from beside_kafka import write_to_each  # noqa: E402
-from beside_pulsar import SCRATCH, Bench, Results, cpu_seconds, wait_until_idle  # noqa: E402
+from beside_pulsar import Bench, Results, cpu_seconds, wait_until_idle  # noqa: E402
 from binaries import BUILD  # noqa: E402
 from kafka_as_shipped import Cluster, backlog, ceiling, compare_latency, start_one, start_three, warm_up_all  # noqa: E402
 from kafka_server import tool_command  # noqa: E402
 from oxbowd import Broker  # noqa: E402
-from peers import Peers  # noqa: E402
 from perf_tools import consuming  # noqa: E402
 from server import announce  # noqa: E402
+from setups import new_peers  # noqa: E402
 
 PARTITIONS, CACHED_RECORDS = 16, 1_000_000
 OPTIONS = {"default": [], "large": ["--command-property", "batch.size=262144"]}
@@ -129,11 +128,7 @@ def main() -> None:
     bench = Bench(parser.parse_args(namespace=argparse.Namespace(build=BUILD)))
     announce("Kafka's perf tools", {}, shipped.KAFKA_TOOL_JVM)
     for part in bench.args.parts:
-        with (
-            tempfile.TemporaryDirectory(dir=SCRATCH) as work,
-            Peers(Path(work), benchmark=True) as peers,
-            Broker(work) as oxbow,
-        ):
+        with new_peers() as peers, Broker(peers.directory) as oxbow:
             warm_up_all(bench, sides := starts[part](peers, oxbow), part)
             for case in bench.args.cases:
                 if case in others:

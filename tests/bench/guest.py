@@ -20,12 +20,12 @@ import steal  # noqa: E402
 from peers import Peers, quorums  # noqa: E402
 from report import Median, Report  # noqa: E402
 from server import announce  # noqa: E402
-from sites import Server, PulsarCluster  # noqa: E402
+from setups import print_warnings  # noqa: E402
+from sites import PulsarCluster, Server  # noqa: E402
 from transfers import (  # noqa: E402
     Result,
     await_calm,
     load_topics,
-    print_warnings,
     progress,
     record_pauses,
     show,

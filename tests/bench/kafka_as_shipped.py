@@ -27,7 +27,6 @@ import os
 import re
 import subprocess
 import sys
-import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
@@ -36,7 +35,7 @@ from pathlib import Path
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
 import shipped  # noqa: E402
 from beside_kafka import FREE_DELETED, KafkaSide, write_to_each  # noqa: E402
-from beside_pulsar import SCRATCH, Bench, Results, cpu_seconds, null_server, start_oxbow, wait_until_idle  # noqa: E402
+from beside_pulsar import Bench, Results, cpu_seconds, null_server, wait_until_idle  # noqa: E402
 from binaries import BUILD  # noqa: E402
 from confluent_kafka import Consumer, Producer, TopicPartition  # noqa: E402
 from kafka_server import Kafka  # noqa: E402
@@ -46,6 +45,7 @@ from peers import Peers, quorums  # noqa: E402
 from perf_tools import CONSUMER, PAYLOAD, PRODUCER, Tool, consuming, produce_rate  # noqa: E402
 from ports import HOST  # noqa: E402
 from server import Server, announce  # noqa: E402
+from setups import new_peers, start_oxbow  # noqa: E402
 
 # Partitions, and the producer's batch.size.
 CASES = {"16": (16, 16384), "large": (16, 262144), "500": (500, 16384), "cold": (16, 16384)}
@@ -370,12 +370,7 @@ def main() -> None:
     announce("Kafka's perf tools", {"batch.size": f"{CASES['large'][1]} (case large)"}, shipped.KAFKA_TOOL_JVM)
     bookie_settings = TUNED if bench.args.tuned else {}
     for part in bench.args.parts:
-        with (
-            tempfile.TemporaryDirectory(dir=SCRATCH) as work,
-            Peers(Path(work), benchmark=True) as peers,
-            Broker(work) as oxbow,
-            Broker(Path(work, "small")) as small,
-        ):
+        with new_peers() as peers, Broker(peers.directory) as oxbow, Broker(peers.directory / "small") as small:
             sides = start_one(peers, oxbow) if part == "one" else start_three(peers, oxbow, **bookie_settings)
             measure(bench, sides + ([with_small_cache(sides[0], small)] if bench.args.small_cache else []), part)
     bench.report()

@@ -23,7 +23,6 @@ import contextlib
 import resource
 import statistics
 import sys
-import tempfile
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -31,21 +30,20 @@ from pathlib import Path
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
 import jvm  # noqa: E402
 from beside_kafka import write_to_each  # noqa: E402
-from beside_pulsar import SCRATCH, cpu_seconds, null_server  # noqa: E402
-from brokers import Brokers, Member  # noqa: E402
-from buckets import DELAYS, DOLLARS_PER_MILLION, MONTH_SECONDS  # noqa: E402
+from beside_pulsar import cpu_seconds, null_server  # noqa: E402
+from brokers import Member  # noqa: E402
+from buckets import DOLLARS_PER_MILLION, MONTH_SECONDS  # noqa: E402
 from confluent_kafka import TopicPartition  # noqa: E402
 from confluent_kafka.admin import AdminClient, NewTopic, OffsetSpec  # noqa: E402
 from fast_writes import family_cpu_seconds  # noqa: E402
 from kafka_as_shipped import start_kafka_cluster  # noqa: E402
-from memory_bucket import MemoryBucket  # noqa: E402
 from metadata_link import MetadataLink  # noqa: E402
 from object_stores import use_dummy_credentials  # noqa: E402
-from peers import Peers  # noqa: E402
 from receipts import Receipts, producing  # noqa: E402
 from records import assigned  # noqa: E402
 from report import Report  # noqa: E402
-from transfers import print_warnings, progress  # noqa: E402
+from setups import MemoryCluster, new_peers  # noqa: E402
+from transfers import progress  # noqa: E402
 
 TOPIC = "wide"
 LONG_SAMPLE = 7  # a prime, so that the sampled records cover all partitions
@@ -64,40 +62,25 @@ def create(bootstrap: str, partitions: int, config: dict[str, str]) -> None:
     write_to_each(bootstrap, [TOPIC], partitions)
 
 
-@contextlib.contextmanager
-def new_peers() -> Iterator[Peers]:
-    with tempfile.TemporaryDirectory(prefix="oxbow-many-partitions-", dir=SCRATCH) as folder:
-        Path(folder).chmod(0o711)  # otherwise root's PostgreSQL has its data in /tmp, which may be another disk
-        with Peers(Path(folder), benchmark=True) as peers:
-            yield peers
-
-
-class Cluster(contextlib.ExitStack):
+class WideCluster(MemoryCluster):
     def __init__(self, args: argparse.Namespace) -> None:
-        super().__init__()
+        super().__init__(*args.set)
         self.args, self.spans = args, dict[str, Span]()
 
-    def start(self, partitions: int, config: dict[str, str] | None = None) -> None:
-        peers = self.enter_context(new_peers())
-        self.partitions, self.postgres = partitions, peers.postgres()
-        self.link = self.enter_context(MetadataLink(self.postgres.port))
+    def begin(self, partitions: int, config: dict[str, str] | None = None) -> None:
+        self.partitions, self.link = partitions, self.enter_context(MetadataLink(self.postgres.port))
         self.link.delay = 0.001
-        self.bucket = self.enter_context(MemoryBucket(DELAYS))
-        url = self.postgres.url(sslmode="disable", gssencmode="disable").replace(
-            self.postgres.address, self.link.address
-        )
-        settings = f"metadataStoreUrl={url}", f"storageUrl={self.bucket.uri}", *self.args.set
-        self.brokers = self.enter_context(Brokers(peers.directory / "oxbow", *settings))
-        self.callback(print_warnings, self.brokers)
-        self.bootstrap = ",".join(member.bootstrap for member in self.brokers.start(3))
+        url = self.postgres.url(sslmode="disable", gssencmode="disable")
+        self.start(3, f"metadataStoreUrl={url.replace(self.postgres.address, self.link.address)}")
+        self.bootstrap = self.client().bootstrap
         create(self.bootstrap, partitions, config or {})
 
     def shares(self) -> dict[Member, int]:
         """How many partitions each broker leads."""
-        metadata = admin_of(self.brokers.running()[0].bootstrap).list_topics(TOPIC, 60)
+        metadata = admin_of(self.running()[0].bootstrap).list_topics(TOPIC, 60)
         leaders = collections.Counter(each.leader for each in metadata.topics[TOPIC].partitions.values())
         by_port = {broker.port: leaders[node] for node, broker in metadata.brokers.items()}
-        return {member: by_port.get(member.kafka_port, 0) for member in self.brokers.running()}
+        return {member: by_port.get(member.kafka_port, 0) for member in self.running()}
 
     def await_even_shares(self) -> None:
         """Until each broker is within a fifth of the mean, and nothing has moved for two seconds."""
@@ -108,7 +91,7 @@ class Cluster(contextlib.ExitStack):
                 return
             before = shares
             if not self.args.unprompted:
-                self.brokers.running()[0].rest("POST", "ownership/balance")
+                self.running()[0].rest("POST", "ownership/balance")
             time.sleep(2)
 
     def await_each_partition(self) -> None:
@@ -122,7 +105,7 @@ class Cluster(contextlib.ExitStack):
 
     def cpu(self, receipts: Receipts) -> dict[str, float]:
         ended = resource.getrusage(resource.RUSAGE_CHILDREN)
-        running = sum(cpu_seconds(member.process.pid) for member in self.brokers.running())
+        running = sum(cpu_seconds(member.process.pid) for member in self.running())
         return {
             "PostgreSQL": family_cpu_seconds(self.postgres.process.pid),
             "brokers": running + ended.ru_utime + ended.ru_stime,
@@ -145,7 +128,7 @@ class Cluster(contextlib.ExitStack):
             progress(f"  {count:9,} {kind}")
 
 
-def kill(cluster: Cluster, receipts: Receipts) -> None:
+def kill(cluster: WideCluster, receipts: Receipts) -> None:
     shares = cluster.shares()
     victim = max(shares, key=shares.__getitem__)
     with cluster.step("kill -9", receipts):
@@ -156,9 +139,9 @@ def kill(cluster: Cluster, receipts: Receipts) -> None:
         cluster.await_even_shares()
 
 
-def restart(cluster: Cluster, receipts: Receipts) -> None:
+def restart(cluster: WideCluster, receipts: Receipts) -> None:
     with cluster.step("rolling restart", receipts):
-        for member in cluster.brokers.members:
+        for member in cluster.members:
             assert member.stop() == 0
             member.start()
         cluster.await_each_partition()
@@ -168,8 +151,8 @@ def restart(cluster: Cluster, receipts: Receipts) -> None:
 
 def measure(args: argparse.Namespace, partitions: int, parts: list[str]) -> dict[str, list[float]]:
     """The sorted latencies of each step, in ms."""
-    with Cluster(args) as cluster:
-        cluster.start(partitions)
+    with WideCluster(args) as cluster:
+        cluster.begin(partitions)
         with producing(cluster.bootstrap, TOPIC, args.rate) as receipts:
             with cluster.step(f"warming up {partitions:,} partitions", receipts):
                 cluster.await_even_shares()
@@ -214,8 +197,8 @@ def long(report: Report, args: argparse.Namespace) -> None:
     rate, config = round(args.megabytes * 1e6 / 1024), {"segment.ms": str(args.segment_seconds * 1000)}
     p99 = []
     if args.oxbow_minutes:
-        with Cluster(args) as cluster:
-            cluster.start(args.long_partitions, config)
+        with WideCluster(args) as cluster:
+            cluster.begin(args.long_partitions, config)
             with producing(cluster.bootstrap, TOPIC, rate, LONG_SAMPLE) as receipts:
                 cluster.await_even_shares()
                 time.sleep(args.long_warmup)
@@ -239,8 +222,8 @@ def requests(report: Report, args: argparse.Namespace) -> None:
         return count
 
     rate, what = round(args.megabytes * 1e6 / 1024), f"{args.megabytes:g} MB/s"
-    with Cluster(args) as cluster:
-        cluster.start(args.long_partitions)
+    with WideCluster(args) as cluster:
+        cluster.begin(args.long_partitions)
         with (
             assigned(cluster.bootstrap, TOPIC, args.long_partitions) as consumer,
             producing(cluster.bootstrap, TOPIC, rate, LONG_SAMPLE) as receipts,
@@ -252,7 +235,7 @@ def requests(report: Report, args: argparse.Namespace) -> None:
                 consumed = read_for(REPACK_SECONDS)
                 counts = cluster.bucket.requests - before
             assert not journal & set(cluster.bucket.keys("oxbow/j/")), "a repack has not ended"
-            assert all(member.metrics()["oxbow_fast_writes_active"] for member in cluster.brokers.members)
+            assert all(member.metrics()["oxbow_fast_writes_active"] for member in cluster.members)
     report.line(f"{what}: consumed", consumed * 1024 / 1e6 / REPACK_SECONDS, "MB/s")
     for kind in DOLLARS_PER_MILLION:
         report.line(f"{what}: {kind}s", counts[kind] / REPACK_SECONDS, "/s")

@@ -15,20 +15,19 @@ have removed them, and Oxbow afterwards. The exit status is 1 if a target is mis
 
 import argparse
 import sys
-import tempfile
 import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
-from beside_pulsar import SCRATCH, Bench, Results, cpu_seconds, wait_until_idle  # noqa: E402
+from beside_pulsar import Bench, Results, cpu_seconds, wait_until_idle  # noqa: E402
 from binaries import BUILD  # noqa: E402
 from confluent_kafka import Producer  # noqa: E402
 from confluent_kafka.admin import AdminClient, NewTopic  # noqa: E402
 from kafka_as_shipped import Cluster, start_three  # noqa: E402
 from oxbowd import Broker  # noqa: E402
-from peers import Peers  # noqa: E402
+from setups import new_peers  # noqa: E402
 
 PATIENCE_SECONDS = 300
 PATIENCE = {"operation_timeout": PATIENCE_SECONDS, "request_timeout": PATIENCE_SECONDS}
@@ -127,11 +126,7 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--settle", type=float, default=120, help="most seconds to wait for deletions to end")
     bench = Bench(parser.parse_args(namespace=argparse.Namespace(build=BUILD)))
-    with (
-        tempfile.TemporaryDirectory(dir=SCRATCH) as work,
-        Peers(Path(work), benchmark=True) as peers,
-        Broker(work) as oxbow,
-    ):
+    with new_peers() as peers, Broker(peers.directory) as oxbow:
         sides = start_three(peers, oxbow)
         for side in sides:  # warms the JIT compilers up
             measure(side, oxbow, CASES["wide"], bench.args.partitions // 5)

@@ -19,7 +19,6 @@ import itertools
 import os
 import subprocess
 import sys
-import tempfile
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -31,17 +30,14 @@ import crashes  # noqa: E402
 import promotions  # noqa: E402
 import steal  # noqa: E402
 import transfers  # noqa: E402
-from beside_pulsar import SCRATCH, wait_until_idle  # noqa: E402
+from beside_pulsar import wait_until_idle  # noqa: E402
 from binaries import BUILD  # noqa: E402
-from brokers import Brokers, Member  # noqa: E402
-from bucket_proxy import BucketProxy  # noqa: E402
-from buckets import CACHE, DELAYS, Site, measure_latency  # noqa: E402
-from kafka_variants import start  # noqa: E402
-from memory_bucket import MemoryBucket  # noqa: E402
-from object_stores import MinIO, use_dummy_credentials  # noqa: E402
-from peers import Peers  # noqa: E402
+from brokers import Member  # noqa: E402
+from buckets import CACHE, measure_latency  # noqa: E402
+from cluster import Cluster  # noqa: E402
+from object_stores import use_dummy_credentials  # noqa: E402
 from report import Median, Report  # noqa: E402
-from server import announce  # noqa: E402
+from setups import BenchCluster, MemoryCluster, MinioCluster  # noqa: E402
 from switching import KEEP, fill_topics  # noqa: E402
 from transfers import Result, progress, record_pauses, start_client, window  # noqa: E402
 from waiting import wait_for  # noqa: E402
@@ -53,38 +49,24 @@ PATIENCE_SECONDS = 120
 BUCKET_PACE = "fastWritesInNewCluster=false"  # as on ZooKeeper, and during a fall-back
 
 
-class Servers(contextlib.ExitStack):
-    """The servers of one part, which end with the context."""
+class Servers(MinioCluster):
+    """The stores that the clusters of one part share. It has no brokers of its own."""
 
-    def start(self) -> None:
-        self.folder = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="oxbow-metadata-", dir=SCRATCH)))
-        self.folder.chmod(0o711)  # otherwise root's PostgreSQL has its data in /tmp, which may be another disk
-        self.peers = self.enter_context(Peers(self.folder, benchmark=True))
-        self.bucket = start(self.peers, MinIO(self.folder / "minio", benchmark=True)).new_bucket()
-        self.proxy = self.enter_context(BucketProxy(self.bucket.store.port))
-        self.proxy.delays = dict(DELAYS)
-        self.postgres = self.peers.postgres()
-        self.names = (f"cluster{number}" for number in itertools.count())
+    names = (f"cluster{number}" for number in itertools.count())
 
     def new_schema(self) -> str:
         return self.postgres.url(schema=next(self.names))
 
     @contextlib.contextmanager
-    def cluster(self, count: int, url: str, *settings: str) -> Iterator[Brokers]:
-        """New brokers with a prefix of their own in the bucket. An empty URL selects the embedded metadata store."""
-        name = next(self.names)
-        stores = f"metadataStoreUrl={url}", f"storageUrl={self.bucket.uri(name, endpoint=self.proxy.url)}"
-        announce("Oxbow", dict(setting.split("=", 1) for setting in settings))
-        with Brokers(self.folder / name, *stores, *settings) as cluster:
-            try:
-                cluster.start(count)
-                yield cluster
-            except BaseException:
-                transfers.print_warnings(cluster)
-                raise
+    def cluster(self, count: int, url: str | None, *settings: str, **options: Any) -> Iterator[Cluster]:
+        """New brokers with a prefix of their own in the bucket. `url` is the builder's `metadata`."""
+        storage = self.bucket.uri(next(self.names), endpoint=self.proxy.url)
+        with BenchCluster(*settings, metadata=url, storage=storage, **options) as cluster:
+            cluster.start(count)
+            yield cluster
 
 
-def gather(cluster: Brokers) -> list[transfers.Node]:
+def gather(cluster: Cluster) -> list[transfers.Node]:
     """Gives all bundles to the first broker, and returns the brokers."""
     for topic in ACTIVE:
         cluster.move(topic, cluster.members[0])
@@ -157,11 +139,8 @@ def failover(report: Report, args: argparse.Namespace, servers: Servers) -> None
 
 def recovery(report: Report, args: argparse.Namespace, servers: Servers) -> None:
     def measure(case: promotions.Case) -> float:
-        primary = servers.postgres
-        primary.sql("DROP SCHEMA IF EXISTS oxbow CASCADE")
-        standby = servers.postgres = servers.peers.postgres_standby(primary, synchronous=False)
-        with servers.cluster(3, primary.url(standby)) as cluster:
-            return promotions.measure(case, args, cluster, primary, standby)
+        with servers.cluster(3, None, standby=True, synchronous=False) as cluster:
+            return promotions.measure(case, args, cluster, cluster.postgres, cluster.standby)
 
     for case in (promotions.CASES[name] for name in args.cases):
         seconds = Median(steal.each(args.rounds, measure, case))
@@ -185,11 +164,9 @@ def crash(report: Report, args: argparse.Namespace, servers: Servers) -> None:
 
     def measure() -> crashes.Outcome:
         servers.postgres.sql("DROP SCHEMA IF EXISTS oxbow CASCADE")
-        with (
-            MemoryBucket(DELAYS) as bucket,
-            servers.cluster(3, url, f"storageUrl={bucket.uri}", *args.settings) as cluster,
-        ):
-            return crashes.measure(args, cluster, bucket, servers.postgres)
+        with MemoryCluster(*args.settings, metadata=url) as cluster:
+            cluster.start(3)
+            return crashes.measure(args, cluster, cluster.bucket, servers.postgres)
 
     resumed, read = map(Median, zip(*steal.each(args.rounds, measure), strict=True))
     what = f"{args.partitions:,} partitions, kill -9 after {args.age:g} s: writes resume"
@@ -247,7 +224,7 @@ def latency(report: Report, args: argparse.Namespace, servers: Servers) -> None:
     for settings in ([], [BUCKET_PACE]):
         url = servers.postgres.url(standby, schema=next(servers.names))
         with servers.cluster(3, url, *KEEP, CACHE, *settings) as cluster:
-            measure_latency(report, args, Site(cluster.members[0], servers.bucket, servers.proxy))
+            measure_latency(report, args, cluster.members[0])
 
 
 def main() -> None:
@@ -271,7 +248,6 @@ def main() -> None:
     for part in args.parts:
         progress(f"part {part}")
         with Servers() as servers:
-            servers.start()
             wait_until_idle()
             parts[part](report, args, servers)
     sys.exit(report.missed > 0)

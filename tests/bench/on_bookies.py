@@ -7,14 +7,14 @@ medians. The exit status is 1 if a ratio is outside its bound.
 import argparse
 import os
 import sys
-import tempfile
 from pathlib import Path
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
-from beside_pulsar import Bench, Side, cpu_seconds, name, resident_mb, start_oxbow  # noqa: E402
+from beside_pulsar import Bench, Side, cpu_seconds, name, resident_mb  # noqa: E402
 from binaries import BUILD  # noqa: E402
 from oxbowd import Broker  # noqa: E402
-from peers import BookieCluster, Peers, Pulsar, quorums  # noqa: E402
+from peers import BookieCluster, Pulsar, quorums  # noqa: E402
+from setups import new_peers, start_oxbow  # noqa: E402
 
 LOADS = ((1, 1), (1, 10), (1, 100), (100, 1))  # messages per entry, topics
 RATES = (2000, 20000)
@@ -65,11 +65,7 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=4, help="length of one measurement")
     parser.add_argument("--warmup", type=float, default=45, help="seconds of load for Pulsar's JIT compiler")
     args = parser.parse_args(namespace=argparse.Namespace(build=BUILD))
-    with (
-        tempfile.TemporaryDirectory(prefix="oxbow-bookies-", dir=os.environ.get("TMPDIR", "/var/tmp")) as work,
-        Peers(Path(work), benchmark=True) as peers,
-        Broker(work) as oxbow,
-    ):
+    with new_peers() as peers, Broker(peers.directory) as oxbow:
         zookeeper = peers.zookeeper()
         cluster = peers.bookkeeper(zookeeper, "bookies", 3)
         pulsar = peers.pulsar(zookeeper, "/pulsar", cluster, **quorums(3, 3, 2))

@@ -10,14 +10,12 @@ import os
 import resource
 import statistics
 import sys
-import tempfile
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 from typing import Any
 
-from beside_pulsar import Bench, Side, start_oxbow  # also puts tests/lib, tests/interop and tests/peers on the path
+from beside_pulsar import Bench, Side  # also puts tests/lib, tests/interop and tests/peers on the path
 
 # isort: split
 import secured
@@ -28,6 +26,7 @@ from peers import Peers
 from ports import free_port
 from rawpulsar import Connection
 from rest import topic_path
+from setups import new_folder, start_oxbow
 from tls_broker import ROOT_TOKEN, TlsBroker
 
 DIALERS = 50
@@ -107,7 +106,7 @@ def main() -> None:
     args = parser.parse_args()
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     with contextlib.ExitStack() as stack:
-        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=os.environ.get("TMPDIR", "/var/tmp"))))
+        folder = stack.enter_context(new_folder())
         authority, port = Authority(folder / "authority", rsa=True), free_port()
         oxbow = start_oxbow(stack.enter_context(TlsBroker(folder / "secure", authority)))
         plain = start_oxbow(stack.enter_context(Broker(folder / "plain")))

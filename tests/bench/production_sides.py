@@ -4,24 +4,22 @@ import contextlib
 import functools
 import itertools
 import sys
-import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 sys.path[:0] = [
     str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers", "kafka", "../tools")
 ]
-from beside_pulsar import SCRATCH, cpu_seconds  # noqa: E402
-from buckets import DELAYS  # noqa: E402
+from beside_pulsar import cpu_seconds  # noqa: E402
 from confluent_kafka import Producer  # noqa: E402
 from confluent_kafka.admin import AdminClient, NewTopic  # noqa: E402
 from kafka_security import PASSWORD, PREFIXED, Acl, Secured, SecuredKafka, SecuredOxbow, acl  # noqa: E402
 from memory_bucket import MemoryBucket  # noqa: E402
 from object_stores import use_dummy_credentials  # noqa: E402
 from oxbowd import Broker  # noqa: E402
-from peers import Peers  # noqa: E402
 from release_build import RELEASE, release_build  # noqa: E402
 from server import announce  # noqa: E402
+from setups import DELAYS, new_peers  # noqa: E402
 
 NAMES = ("oxbow", "threads", RELEASE, "kafka", "bucket", f"bucket-{RELEASE}")
 PREFIX = "shop."  # of the topics and groups that USERS may use
@@ -102,9 +100,8 @@ class Side:
 def started(names: Sequence[str], *settings: str) -> Iterator[list[Side]]:
     """The settings apply to this build only."""
     with contextlib.ExitStack() as stack:
-        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="oxbow-production-", dir=SCRATCH)))
-        folder.chmod(0o711)  # otherwise root's PostgreSQL has its data in /tmp, which may be another disk
-        peers = stack.enter_context(Peers(folder, benchmark=True))
+        peers = stack.enter_context(new_peers())
+        folder = peers.directory
 
         def start(name: str) -> Side:
             (folder / name).mkdir()

@@ -11,7 +11,7 @@ from typing import NamedTuple
 import jvm
 import records
 import shipped
-from brokers import Brokers
+from cluster import Cluster
 from postgres import Postgres
 from transfers import progress
 
@@ -64,7 +64,7 @@ def verify(bootstrap: str, partitions: int, count: int) -> None:
     assert set(ends) == {count}, f"the partitions end at {set(ends)} instead of {count}"
 
 
-def end_primary(case: Case, cluster: Brokers, primary: Postgres, standby: Postgres, producer: Producer) -> None:
+def end_primary(case: Case, cluster: Cluster, primary: Postgres, standby: Postgres, producer: Producer) -> None:
     """A drain stops the primary first, so the broker cannot hand its bundles over before the promotion."""
     broker = cluster.owner(f"{TOPIC}-partition-0")
     if case.loses_commits:
@@ -79,7 +79,7 @@ def end_primary(case: Case, cluster: Brokers, primary: Postgres, standby: Postgr
         (broker.kill if case.loses_commits else broker.process.terminate)()
 
 
-def measure(case: Case, args: argparse.Namespace, cluster: Brokers, primary: Postgres, standby: Postgres) -> float:
+def measure(case: Case, args: argparse.Namespace, cluster: Cluster, primary: Postgres, standby: Postgres) -> float:
     """The seconds from the request to promote until every partition has acknowledged a new record."""
     bootstrap = ",".join(member.bootstrap for member in cluster.members)
     records.create(bootstrap, TOPIC, args.partitions)

@@ -9,7 +9,6 @@ import argparse
 import functools
 import subprocess
 import sys
-import tempfile
 import time
 from contextlib import ExitStack
 from pathlib import Path
@@ -17,14 +16,13 @@ from pathlib import Path
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
 import jvm  # noqa: E402
 import shipped  # noqa: E402
-from beside_pulsar import SCRATCH, Bench, Results, Side, cpu_seconds, start_oxbow  # noqa: E402
+from beside_pulsar import Bench, Results, Side, cpu_seconds  # noqa: E402
 from binaries import BUILD  # noqa: E402
-from buckets import DELAYS  # noqa: E402
 from memory_bucket import MemoryBucket  # noqa: E402
 from object_stores import use_dummy_credentials  # noqa: E402
 from oxbowd import Broker  # noqa: E402
-from peers import Peers  # noqa: E402
 from server import announce  # noqa: E402
+from setups import DELAYS, new_peers, start_oxbow  # noqa: E402
 
 TRANSACTIONS = {1: 1000, 50: 10_000}  # of one measurement, by the number in flight
 TRANSACTIONS_WITH_UPLOADS = {1: 10, 50: 500}
@@ -42,15 +40,14 @@ def start_client(stack: ExitStack) -> subprocess.Popen[str]:
 
 
 def start_sides(stack: ExitStack, args: argparse.Namespace) -> list[Side]:
-    work = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=SCRATCH)))
-    peers, settings = stack.enter_context(Peers(work, benchmark=True)), ["transactionCoordinatorEnabled=true"]
+    peers, settings = stack.enter_context(new_peers()), ["transactionCoordinatorEnabled=true"]
     if args.bucket:
         use_dummy_credentials()
         settings.append(f"storageUrl={stack.enter_context(MemoryBucket(DELAYS)).uri}")
     if args.bucket == "fast-writes":
         primary = peers.postgres()
         settings.append(f"metadataStoreUrl={primary.url(peers.postgres_standby(primary))}")
-    servers = {"oxbow": start_oxbow(stack.enter_context(Broker(work)), *settings)}
+    servers = {"oxbow": start_oxbow(stack.enter_context(Broker(peers.directory)), *settings)}
     if not (args.bucket or args.oxbow_only):
         servers["pulsar"] = peers.standalone(transactionCoordinatorEnabled=True)
     return [Side(name, server.port, server.process.pid, server.web_url) for name, server in servers.items()]

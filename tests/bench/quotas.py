@@ -8,7 +8,6 @@ first, and the brokers take turns. The exit status is 1 if Oxbow misses a target
 
 import argparse
 import sys
-import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -17,14 +16,14 @@ from pathlib import Path
 TESTS = Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / folder) for folder in ("lib", "interop", "peers", "kafka", "demo", "../tools")]
 from beside_kafka import FREE_DELETED, KafkaSide  # noqa: E402
-from beside_pulsar import SCRATCH, Bench, Results, start_oxbow  # noqa: E402
+from beside_pulsar import Bench, Results  # noqa: E402
 from binaries import BUILD  # noqa: E402
 from client_quotas import FETCH, PRODUCE, set_quota  # noqa: E402
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition  # noqa: E402
 from mirroring import Log  # noqa: E402
 from oxbowd import Broker  # noqa: E402
-from peers import Peers  # noqa: E402
 from protocol import Connection  # noqa: E402
+from setups import new_peers, start_oxbow  # noqa: E402
 from stream import repeating  # noqa: E402
 
 VALUE = bytes(10_000)
@@ -97,8 +96,7 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=11, help="of one measurement; Kafka's window has 11")
     parser.add_argument("--warmup", type=float, default=15, help="seconds of load for Kafka's JIT compiler")
     bench = Bench(args := parser.parse_args(namespace=argparse.Namespace(build=BUILD)))
-    work = tempfile.TemporaryDirectory(dir=SCRATCH)
-    with work, Peers(Path(work.name), benchmark=True) as peers, Broker(work.name) as oxbow:
+    with new_peers() as peers, Broker(peers.directory) as oxbow:
         brokers = {"oxbow": start_oxbow(oxbow), "kafka": peers.kafka(FREE_DELETED)}
         sides = [KafkaSide(name, broker.bootstrap, broker.process.pid) for name, broker in brokers.items()]
         for side in sides:

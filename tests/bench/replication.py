@@ -13,27 +13,18 @@ import itertools
 import json
 import signal
 import sys
-import tempfile
 import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
-from beside_pulsar import (  # noqa: E402
-    SCRATCH,
-    Bench,
-    Results,
-    Side,
-    SideFailedError,
-    cpu_seconds,
-    start_oxbow,
-    wait_until_idle,
-)
+from beside_pulsar import Bench, Results, Side, SideFailedError, cpu_seconds, wait_until_idle  # noqa: E402
 from binaries import BUILD  # noqa: E402
 from oxbowd import Broker  # noqa: E402
 from peers import Peers, Pulsar  # noqa: E402
 from rest import JSON, request, topic_path  # noqa: E402
+from setups import new_folder, start_oxbow  # noqa: E402
 from waiting import wait_for  # noqa: E402
 
 PARTS, SIDES, CLUSTERS = ("drain", "delay", "idle"), ("oxbow", "pulsar"), ("east", "west")
@@ -160,7 +151,7 @@ def idle(bench: Bench, pair: Pair) -> None:
 @contextlib.contextmanager
 def started(side: str) -> Iterator[Pair]:
     with contextlib.ExitStack() as stack:
-        work = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="oxbow-replication-", dir=SCRATCH)))
+        work = stack.enter_context(new_folder())
         if side == "pulsar":
             peers = stack.enter_context(Peers(work, benchmark=True))
             yield Pair(side, *(peers.standalone(clusterName=name) for name in CLUSTERS))

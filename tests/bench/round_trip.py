@@ -14,22 +14,21 @@ import itertools
 import math
 import statistics
 import sys
-import tempfile
 import time
 from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / folder) for folder in ("lib", "interop", "peers", "kafka", "demo", "../tools")]
-from beside_pulsar import SCRATCH, Bench, Results, Side, start_oxbow  # noqa: E402
+from beside_pulsar import Bench, Results, Side  # noqa: E402
 from binaries import BUILD  # noqa: E402
 from committers import commit_each  # noqa: E402
 from confluent_kafka import Producer  # noqa: E402
 from link import KafkaLink  # noqa: E402
 from mirroring import Log, Mirror, until  # noqa: E402
 from oxbowd import Broker  # noqa: E402
-from peers import Peers  # noqa: E402
 from receipts import producing  # noqa: E402
 from records import DEADLINE, client_config  # noqa: E402
+from setups import new_peers, start_oxbow  # noqa: E402
 from write_back import WriteBack  # noqa: E402
 
 SHARE, BATCHES, LAG_MS, GROUPS_SECONDS = 0.8, 2000, 2000, 3
@@ -139,8 +138,7 @@ def main() -> None:
     )
     parser.add_argument("--warmup", type=float, default=10, help="seconds of load before a measurement of lag")
     bench = Bench(args := parser.parse_args(namespace=argparse.Namespace(build=BUILD)))
-    work = tempfile.TemporaryDirectory(dir=SCRATCH)
-    with work, Peers(Path(work.name), benchmark=True) as peers, Broker(work.name) as oxbow:
+    with new_peers() as peers, Broker(peers.directory) as oxbow:
         with KafkaLink((kafka := peers.kafka()).port, {}) as link:
             link.delay = args.delay_ms / 1000
             trip = RoundTrip(bench, peers, kafka, Mirror(start_oxbow(oxbow)).create(link, refresh_ms=3000))

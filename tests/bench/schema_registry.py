@@ -126,7 +126,6 @@ def clustered(brokers: Cluster, args: argparse.Namespace, report: Report) -> Non
         target = other()
         return ready_seconds(target, args.versions, lambda: brokers.move(PARTITION, target))
 
-    brokers.new_member = RegistryBroker
     fill(brokers.start(2)[0], args.versions)
     places = [("through another broker", other, RELAYED_P99_MS)]
     if not args.only_relayed:
@@ -155,7 +154,8 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as work:
         if not args.only_relayed:
             alone(Path(work, "alone"), args, report)
-        with Cluster(Path(work), fixed_owners("it measures relayed calls"), benchmark=True) as brokers:
+        relayed = fixed_owners("it measures relayed calls")
+        with Cluster(Path(work), relayed, member=RegistryBroker, benchmark=True) as brokers:
             clustered(brokers, args, report)
     sys.exit(1 if report.missed else 0)
 

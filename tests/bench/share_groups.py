@@ -13,7 +13,6 @@ The exit status is 1 if a target is missed.
 import argparse
 import re
 import sys
-import tempfile
 import time
 from collections.abc import Callable
 from contextlib import ExitStack
@@ -23,15 +22,15 @@ TESTS = Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / folder) for folder in ("lib", "interop", "peers", "kafka", "../tools")]
 import shipped  # noqa: E402
 from beside_kafka import FREE_DELETED, write_to_each  # noqa: E402
-from beside_pulsar import SCRATCH, Bench, Results, start_oxbow  # noqa: E402
+from beside_pulsar import Bench, Results  # noqa: E402
 from binaries import BUILD  # noqa: E402
 from group_requests import set_configs  # noqa: E402
 from kafka_as_shipped import Cluster, cluster_of  # noqa: E402
 from oxbowd import Broker  # noqa: E402
-from peers import Peers  # noqa: E402
 from perf_tools import PROGRESS, Tool, produce_rate, seconds_of  # noqa: E402
 from protocol import Connection  # noqa: E402
 from server import announce  # noqa: E402
+from setups import new_peers, start_oxbow  # noqa: E402
 
 CASES = {"1x1": (1, 1), "20x1": (20, 1), "20x16": (20, 16)}  # members and partitions
 RATE, RATE_TARGET = "records accepted/s", 1.2
@@ -118,11 +117,7 @@ def main() -> None:
     parser.add_argument("--oxbow-only", action="store_true", help="leaves out Kafka, and so the targets")
     bench = Bench(args := parser.parse_args(namespace=argparse.Namespace(build=BUILD)))
     announce("Kafka's perf tools", GROUP_CONFIGS, shipped.KAFKA_TOOL_JVM)
-    with (
-        tempfile.TemporaryDirectory(dir=SCRATCH) as work,
-        Peers(Path(work), benchmark=True) as peers,
-        Broker(work) as oxbow,
-    ):
+    with new_peers() as peers, Broker(peers.directory) as oxbow:
         start_oxbow(oxbow, f"kafkaGroupConsumerHeartbeatIntervalMs={HEARTBEAT_MS}")
         sides = [cluster_of("oxbow", oxbow.bootstrap, [], oxbow)]
         if not args.oxbow_only:

@@ -13,7 +13,6 @@ import contextlib
 import re
 import resource
 import sys
-import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
@@ -23,11 +22,12 @@ sys.path[:0] = [str(TOP / folder) for folder in ("tools", "tests/lib", "tests/in
 import bulk  # noqa: E402
 import protocol  # noqa: E402
 from beside_kafka import KafkaSide, write_to_each  # noqa: E402
-from beside_pulsar import SCRATCH, Bench, Results, Side, null_server, resident_mb, start_oxbow  # noqa: E402
+from beside_pulsar import Bench, Results, Side, null_server, resident_mb  # noqa: E402
 from binaries import BUILD  # noqa: E402
 from oxbowd import Broker  # noqa: E402
 from ports import HOST  # noqa: E402
 from report import Report  # noqa: E402
+from setups import new_folder, start_oxbow  # noqa: E402
 
 PULSAR_LOADS = {
     "Pulsar, unbatched, 1 KiB, with a consumer": "--batch 1 --consumers 1 --window 10000",
@@ -45,7 +45,7 @@ Load = Callable[[Broker, int, contextlib.ExitStack], None]
 
 @contextlib.contextmanager
 def fresh_broker(*settings: str) -> Iterator[Broker]:
-    with tempfile.TemporaryDirectory(dir=SCRATCH) as folder, Broker(folder) as broker:
+    with new_folder() as folder, Broker(folder) as broker:
         yield start_oxbow(broker, *settings)
 
 

@@ -8,12 +8,10 @@ The exit status is 1 if a target is missed.
 """
 
 import argparse
-import os
 import re
 import shutil
 import subprocess
 import sys
-import tempfile
 import time
 from pathlib import Path
 
@@ -26,6 +24,7 @@ from object_stores import use_dummy_credentials  # noqa: E402
 from peers import Peers  # noqa: E402
 from report import Median, Report  # noqa: E402
 from server import announce  # noqa: E402
+from setups import new_folder  # noqa: E402
 
 STALL_MS_MAX, MEMORY_MIB_MAX = 50, 64
 # The benchmark asks for each snapshot, and loading topics would hide its cost.
@@ -110,19 +109,17 @@ def main() -> int:
     args, report = parser.parse_args(), Report()
     use_dummy_credentials()
     announce("Oxbow", dict(setting.split("=") for setting in SETTINGS))
-    with tempfile.TemporaryDirectory(prefix="oxbow-snapshots-", dir=os.environ.get("TMPDIR", "/var/tmp")) as folder:
-        Path(folder).chmod(0o711)  # otherwise root's PostgreSQL has its data in /tmp, which may be another disk
-        with Peers(Path(folder)) as peers, OnBucket(peers.directory / "cluster", peers) as cluster:
-            cluster.age(args.history, SLOW_PARTITIONS, OLD_GROUPS)
-            cluster.widen(args.partitions, GROUPS)
-            measure_snapshot(cluster, report, f"{args.partitions} partitions", args.rounds)
-            cluster.stop()
-            cluster.postgres.sql(MULTIPLY)
-            measure_snapshot(cluster, report, "ten times the size", args.rounds)
-            cluster.stop()
-            cluster.postgres.sql(f"DELETE FROM oxbow.oxbow_nodes WHERE starts_with(path, '{COPIES}')")
-            if args.restores:
-                measure_restores(cluster, report, args.restores)
+    with new_folder() as folder, Peers(folder) as peers, OnBucket(folder / "cluster", peers) as cluster:
+        cluster.age(args.history, SLOW_PARTITIONS, OLD_GROUPS)
+        cluster.widen(args.partitions, GROUPS)
+        measure_snapshot(cluster, report, f"{args.partitions} partitions", args.rounds)
+        cluster.stop()
+        cluster.postgres.sql(MULTIPLY)
+        measure_snapshot(cluster, report, "ten times the size", args.rounds)
+        cluster.stop()
+        cluster.postgres.sql(f"DELETE FROM oxbow.oxbow_nodes WHERE starts_with(path, '{COPIES}')")
+        if args.restores:
+            measure_restores(cluster, report, args.restores)
     return 1 if report.missed else 0
 
 

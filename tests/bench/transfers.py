@@ -28,12 +28,12 @@ from typing import Any
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers", "cluster")]
 import golang  # noqa: E402
 import steal  # noqa: E402
-from brokers import Brokers, Member  # noqa: E402
+from brokers import Member  # noqa: E402
 from peers import Peers, Pulsar  # noqa: E402
 from rawpulsar import Connection  # noqa: E402
 from report import Median, Report  # noqa: E402
 from rest import REDIRECTS, Answer, request, topic_path  # noqa: E402
-from server import announce  # noqa: E402
+from setups import BenchCluster  # noqa: E402
 from waiting import wait_for  # noqa: E402
 from workloads import FOLDER  # noqa: E402
 
@@ -248,12 +248,6 @@ def judge(results: dict[str, Result], takeover: float, session: int) -> Report:
     return report
 
 
-def print_warnings(cluster: Brokers) -> None:
-    for member in cluster.members:
-        for line in re.findall(r"^\S+ (?:WARN|ERROR) .*", member.log(), re.MULTILINE)[:10]:
-            print(member.id, line)
-
-
 def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--topics", type=int, default=1000)
@@ -273,11 +267,6 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as folder, Peers(Path(folder), benchmark=True) as peers:
         zookeeper = peers.zookeeper()
         bookies = peers.bookkeeper(zookeeper, "bookies", 2)
-        settings = SETTINGS | {
-            "metadataStoreUrl": f"zk:{zookeeper.address}/oxbow",
-            "bookkeeperMetadataServiceUri": bookies.uri,
-            "metadataStoreSessionTimeoutMillis": str(args.session * 1000),
-        }
         if not args.no_pulsar:
             progress("starting Pulsar")
             pulsar = SETTINGS | {"loadManagerClassName": EXTENSIBLE}
@@ -285,10 +274,10 @@ def main() -> None:
             results["Pulsar"] = measure(nodes, topics, args)
             for node in nodes:
                 node.kill()
-        with Brokers(Path(folder), *(f"{key}={value}" for key, value in settings.items())) as cluster:
-            announce("Oxbow", settings)
+        settings = SETTINGS | {"metadataStoreSessionTimeoutMillis": str(args.session * 1000)}
+        stores = {"metadata": f"zk:{zookeeper.address}/oxbow", "storage": bookies}
+        with BenchCluster(*map("=".join, settings.items()), **stores) as cluster:
             nodes = list(cluster.start(2))
-            cluster.callback(print_warnings, cluster)
             results["Oxbow"] = measure(nodes, topics, args)
             for record in call(nodes[0], "GET", "/admin/v2/ownership/moves").json() if args.steps else ():
                 print(*(f"{key}={value:g}" for key, value in record.items() if isinstance(value, int | float)))

@@ -9,19 +9,19 @@ import itertools
 import os
 import statistics
 import sys
-import tempfile
 import time
 from pathlib import Path
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
 import steal  # noqa: E402
-from beside_pulsar import SCRATCH, Bench, Results, Side, start_oxbow  # noqa: E402
+from beside_pulsar import Bench, Results, Side  # noqa: E402
 from binaries import BUILD  # noqa: E402
 from oxbowd import Broker  # noqa: E402
 from peers import Peers, quorums  # noqa: E402
 from rawpulsar import Connection  # noqa: E402
 from report import Median  # noqa: E402
 from schemas import Body, Topic, attached, avro, outcome, wire  # noqa: E402
+from setups import new_folder, start_oxbow  # noqa: E402
 
 
 def publishing(bench: Bench, broker: Broker) -> None:
@@ -77,10 +77,10 @@ def main() -> None:
     parser.add_argument("--versions", type=int, default=100)
     args = parser.parse_args(namespace=argparse.Namespace(build=BUILD))
     bench = Bench(args)
-    with tempfile.TemporaryDirectory(prefix="oxbow-schemas-", dir=SCRATCH) as work:
-        with Broker(Path(work, "embedded")) as embedded:
+    with new_folder() as work:
+        with Broker(work / "embedded") as embedded:
             publishing(bench, start_oxbow(embedded, "brokerDeleteInactiveTopicsEnabled=false"))
-        with Peers(Path(work), benchmark=True) as peers, Broker(work) as oxbow:
+        with Peers(work, benchmark=True) as peers, Broker(work) as oxbow:
             zookeeper = peers.zookeeper()
             cluster = peers.bookkeeper(zookeeper, "bookies", 3)
             settings = quorums(3, 3, 2)

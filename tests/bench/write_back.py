@@ -11,7 +11,6 @@ import argparse
 import collections
 import statistics
 import sys
-import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -19,7 +18,7 @@ from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / folder) for folder in ("lib", "interop", "peers", "kafka", "demo", "../tools")]
-from beside_pulsar import SCRATCH, Bench, start_oxbow  # noqa: E402
+from beside_pulsar import Bench  # noqa: E402
 from binaries import BUILD  # noqa: E402
 from confluent_kafka import Producer  # noqa: E402
 from kafka_server import Kafka  # noqa: E402
@@ -30,6 +29,7 @@ from peers import Peers  # noqa: E402
 from protocol import Connection  # noqa: E402
 from receipts import producing  # noqa: E402
 from records import DEADLINE, client_config  # noqa: E402
+from setups import new_peers, start_oxbow  # noqa: E402
 from stream import repeating  # noqa: E402
 from word_count import Text, WordCount  # noqa: E402
 
@@ -128,8 +128,7 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=45, help="of each measurement")
     parser.add_argument("--warmup", type=float, default=20, help="seconds of load before it, for the JIT compilers")
     bench = Bench(args := parser.parse_args(namespace=argparse.Namespace(build=BUILD, rounds=1)))
-    work = tempfile.TemporaryDirectory(dir=SCRATCH)
-    with work, Peers(Path(work.name), benchmark=True) as peers, Broker(work.name) as oxbow:
+    with new_peers() as peers, Broker(peers.directory) as oxbow:
         kafka = peers.kafka()
         write_back = WriteBack(bench, peers, kafka, Mirror(start_oxbow(oxbow)).create(kafka, refresh_ms=3000))
         for part in args.parts:

@@ -22,17 +22,14 @@ from pathlib import Path
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
 import jvm  # noqa: E402
-from buckets import DELAYS  # noqa: E402
-from cluster import Cluster  # noqa: E402
 from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, TopicPartition  # noqa: E402
 from confluent_kafka.admin import NewTopic, OffsetSpec  # noqa: E402
-from deviations import Needed  # noqa: E402
 from link import Link, Tap  # noqa: E402
-from many_partitions import admin_of, new_peers  # noqa: E402
-from memory_bucket import MemoryBucket  # noqa: E402
+from many_partitions import admin_of  # noqa: E402
 from object_stores import use_dummy_credentials  # noqa: E402
 from report import Report  # noqa: E402
-from transfers import print_warnings, progress  # noqa: E402
+from setups import MemoryCluster  # noqa: E402
+from transfers import progress  # noqa: E402
 from waiting import wait_for  # noqa: E402
 
 ZONES, ONE, TWO = "abc", ["orders"], ["orders", "payments"]
@@ -75,15 +72,13 @@ class Meter(Link):
         return count
 
 
-class Site(contextlib.ExitStack):
+class ZonedCluster(MemoryCluster):
+    """Each broker has a Meter in front of it."""
+
     def start_brokers(self, args: argparse.Namespace) -> None:
-        peers, bucket = self.enter_context(new_peers()), self.enter_context(MemoryBucket(DELAYS))
-        self.brokers = self.enter_context(Cluster(peers.directory, storage=bucket.uri, zones=ZONES, benchmark=True))
-        self.callback(print_warnings, self.brokers)
         self.meters = [self.enter_context(Meter(zone)) for zone in ZONES * args.brokers_per_zone]
         for meter in self.meters:
-            own = f"kafkaAdvertisedAddress={meter.address}", *(Needed(each, "--set") for each in args.set)
-            meter.target_port = self.brokers.start(1, *own)[0].kafka_port
+            meter.target_port = self.start(1, f"kafkaAdvertisedAddress={meter.address}")[0].kafka_port
         self.partitions = args.partitions
         self.bootstrap = ",".join(meter.address for meter in self.meters)
         admin = admin_of(self.bootstrap)
@@ -113,7 +108,7 @@ class Site(contextlib.ExitStack):
 
     def is_placed(self) -> bool:
         """Also starts the moves that the balancer would start within a minute."""
-        first = self.brokers.members[0]
+        first = self.members[0]
         is_split = len(first.must("GET", "ownership/bundles").json()) > len(TWO) * self.partitions
         plan = first.rest("POST", "ownership/balance")
         return is_split and plan.status == 202 and not plan.json()["moves"]
@@ -157,40 +152,40 @@ def times_written(counts: Counts, group: str) -> float:
     return total(counts, group) / sum(total(counts, kind) for kind in PRODUCERS) * len(TWO) / len(GROUPS[group][0])
 
 
-def settle(site: Site, report: Report, args: argparse.Namespace, title: str) -> None:
+def settle(cluster: ZonedCluster, report: Report, args: argparse.Namespace, title: str) -> None:
     """Waits until the targets are met, and then measures anew."""
     began, missed_at = time.monotonic(), dict[str, float]()
     while time.monotonic() - began < args.patience:
-        percent = site.measure(10)
+        percent = cluster.measure(10)
         progress(f"{time.monotonic() - began:4.0f} s: " + " ".join(f"{each:3.0f}" for each in percent.values()))
         missed = [kind for kind, target in TARGETS.items() if percent[kind] >= target]
         missed_at |= dict.fromkeys(missed, time.monotonic() - began)
         if not missed:
             break
-    for kind, crossing in site.measure(args.seconds).items():
+    for kind, crossing in cluster.measure(args.seconds).items():
         remark = f"above that for {missed_at[kind]:.0f} s" if kind in missed_at else ""
         report.line(f"{title}: {kind}{' producers' * (kind in PRODUCERS)}", crossing, "%", TARGETS.get(kind), remark)
 
 
-def new(site: Site, report: Report, args: argparse.Namespace) -> None:
-    site.start_groups()
-    settle(site, report, args, "new cluster")
+def new(cluster: ZonedCluster, report: Report, args: argparse.Namespace) -> None:
+    cluster.start_groups()
+    settle(cluster, report, args, "new cluster")
 
 
-def restart(site: Site, report: Report, args: argparse.Namespace) -> None:
-    site.start_client("first", ZONES[0], TWO, {"group.id": "first"})  # placement needs a consumer with a rack
-    wait_for(site.is_placed, "the placement", args.patience, 2)
-    site.start_groups()
-    site.measure(10)
-    before = site.counts()
-    for member in site.brokers.members:
+def restart(cluster: ZonedCluster, report: Report, args: argparse.Namespace) -> None:
+    cluster.start_client("first", ZONES[0], TWO, {"group.id": "first"})  # placement needs a consumer with a rack
+    wait_for(cluster.is_placed, "the placement", args.patience, 2)
+    cluster.start_groups()
+    cluster.measure(10)
+    before = cluster.counts()
+    for member in cluster.members:
         began = time.monotonic()
         assert member.stop() == 0
         progress(f"a broker has stopped in {time.monotonic() - began:.1f} s")
         member.start()
-        site.measure(3)
-    settle(site, report, args, "restarted")
-    most = max(times_written(site.counts() - before, group) for group in GROUPS)
+        cluster.measure(3)
+    settle(cluster, report, args, "restarted")
+    most = max(times_written(cluster.counts() - before, group) for group in GROUPS)
     report.line("since the restart began: most bytes of a group, times those written", most, "", 1.5)
 
 
@@ -207,10 +202,10 @@ def main() -> None:
     use_dummy_credentials()
     for part in (new, restart):
         if part.__name__ in args.parts:
-            with Site() as site:
-                site.start_brokers(args)
-                site.start_producers(java)
-                part(site, report, args)
+            with ZonedCluster(*args.set, zones=ZONES) as cluster:
+                cluster.start_brokers(args)
+                cluster.start_producers(java)
+                part(cluster, report, args)
     sys.exit(report.missed > 0)
 
 

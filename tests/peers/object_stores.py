@@ -45,9 +45,11 @@ ROOT = Credentials("GK" + "0123456789ab" * 2, "5ec2e7" * 10 + "d00d")
 def use_dummy_credentials() -> None:
     """Gives ROOT to the programs that this process starts, and hides the user's cloud settings and proxies."""
     clouds = "AWS_", "AZURE_", "GOOGLE_", "GCE_"
-    for name in [name for name in os.environ if name.startswith(clouds) or name.lower().endswith("_proxy")]:
-        del os.environ[name]
-    os.environ.update(AWS_ACCESS_KEY_ID=ROOT.key, AWS_SECRET_ACCESS_KEY=ROOT.secret, AWS_EC2_METADATA_DISABLED="true")
+    dummies = {"AWS_ACCESS_KEY_ID": ROOT.key, "AWS_SECRET_ACCESS_KEY": ROOT.secret, "AWS_EC2_METADATA_DISABLED": "true"}
+    for name in os.environ.keys() - dummies:  # those stay, because another thread may be starting a broker
+        if name.startswith(clouds) or name.lower().endswith("_proxy"):
+            del os.environ[name]
+    os.environ.update(dummies)
 
 
 def _encode(parameters: dict[str, str]) -> str:
