@@ -13,7 +13,7 @@ import org.apache.pulsar.client.api.SubscriptionType;
 import org.apache.pulsar.client.api.schema.SchemaBuilder;
 import org.apache.pulsar.common.schema.SchemaType;
 
-/** The Java client for test_handover.py. Each input line is "URL VERB TOPIC WORD...", and gets one "OK" or "ERROR" line. */
+/** The Java client for handover.py. Each input line is "URL VERB TOPIC WORD...", and gets one "OK" or "ERROR" line. */
 public class HandoverClient {
     public static void main(String[] arguments) throws Exception {
         var input = new BufferedReader(new InputStreamReader(System.in));

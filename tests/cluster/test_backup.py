@@ -7,7 +7,8 @@ import subprocess
 import pulsar
 import pytest
 from backups import fetch, kafka_consumer, produce
-from brokers import Brokers, Member
+from brokers import Member
+from cluster import Cluster
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 from guides import must, run_guide
@@ -163,9 +164,8 @@ def test_offsets_are_not_reused_when_only_a_compacted_copy_is_found(member, tmp_
 
 def test_guide_restores_a_cluster(own_zookeeper, chroot, cluster_a, tmp_path):
     zookeeper, backup = own_zookeeper, tmp_path / "backup"
-    stores = f"metadataStoreUrl=zk:{zookeeper.address}{chroot}", f"bookkeeperMetadataServiceUri={cluster_a.uri}"
-    with Brokers(tmp_path, *stores, SESSION) as cluster:
-        first, second = cluster.start(2)
+    with Cluster(tmp_path, metadata=f"zk:{zookeeper.address}{chroot}", storage=cluster_a) as cluster:
+        first, second = cluster.start(2, SESSION)
         assert not first.events("oxbowd.zookeeper.shared")
         admin = AdminClient({"bootstrap.servers": first.bootstrap})
         topics = [NewTopic("k", 1), NewTopic("keys", 1, config={"cleanup.policy": "compact"})]
@@ -200,7 +200,7 @@ def test_guide_restores_a_cluster(own_zookeeper, chroot, cluster_a, tmp_path):
         assert refused.returncode == 1, refused.stdout + refused.stderr
         assert "lost: persistent://public/default/deleted: ledger" in refused.stdout
         with Member(tmp_path / "fresh") as fresh:
-            assert "the storage is ahead of the metadata" in fresh.refused_start(*stores)
+            assert "the storage is ahead of the metadata" in fresh.refused_start(*cluster.settings)
         assert "lost: persistent://public/default/deleted" in must(*run_guide("Accept a loss", first))
 
         first.start()
@@ -216,7 +216,6 @@ def test_guide_restores_a_cluster(own_zookeeper, chroot, cluster_a, tmp_path):
         assert "oxbow-restore" in first.stats("t")["subscriptions"]
         must(*run_guide("Finish the restore", first))
         assert list(first.stats("t")["subscriptions"]) == ["s"]
-        cluster.stop()
 
 
 def healthy(broker):

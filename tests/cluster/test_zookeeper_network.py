@@ -5,8 +5,9 @@ import signal
 import time
 
 import pytest
-from brokers import Brokers
+from cluster import Cluster
 from confluent_kafka.admin import AdminClient, NewTopic
+from deviations import Needed
 from hosts import Hosts, silent
 from link import Link
 from peers import ZooKeeper
@@ -144,8 +145,10 @@ def test_broker_starts_and_serves_while_every_answer_is_slow(lone, links, chroot
 
 def two_brokers(stack, folder, bookies, first_store, second_store, seconds=6):
     """A cluster whose second broker owns the topic "t"."""
-    cluster = stack.enter_context(Brokers(folder, f"bookkeeperMetadataServiceUri={bookies.uri}", session(seconds)))
-    quiet = "loadBalancerEnabled=false", "loadBalancerReportUpdateMinIntervalMillis=3600000"
+    cluster = stack.enter_context(Cluster(folder, session(seconds), metadata="", storage=bookies))
+    off = "loadBalancerEnabled=false", "loadBalancerReportUpdateMinIntervalMillis=3600000"
+    quiet = [Needed(setting, "the balancer's writes would hold up a broker's reads") for setting in off]
+    stack.callback(cluster.kill)  # their links may be broken
     (other,) = cluster.start(1, first_store, *quiet)
     (owner,) = cluster.start(1, second_store, *quiet)
     cluster.move("t", owner)

@@ -28,8 +28,9 @@ import release_quotas  # noqa: E402
 import schemas  # noqa: E402
 from aftermath import load_everything  # noqa: E402
 from binaries import run  # noqa: E402
-from brokers import Brokers  # noqa: E402
+from brokers import Member  # noqa: E402
 from clocks import shifted_clock  # noqa: E402
+from cluster import Cluster as Builder  # noqa: E402
 from mirroring import Log, Mirror, until  # noqa: E402
 from moving import Operator  # noqa: E402
 from oxbowd import Broker  # noqa: E402
@@ -128,13 +129,13 @@ class Embedded(contextlib.ExitStack):
         self.from_0_2_0 = self.from_0_3_0 = True
         reserve_ports(self.enter_context(socket.socket(socket.AF_UNIX)), PORTS)
         self.source = self.enter_context(Broker(folder / "source", HERE / "data"))
-        self.brokers = self.enter_context(Brokers(folder))
+        self.brokers = self.enter_context(Builder(folder, metadata="", storage="", member=Member))
+        self.callback(self.brokers.kill)
         self.broker = self.add_broker()
 
     def add_broker(self):
-        member = self.enter_context(self.brokers.new_member(self.folder / f"broker-{len(self.brokers.members)}"))
+        member = self.brokers.add()
         member.data = HERE / "data"
-        self.brokers.members.append(member)
         return member
 
     def start_broker(self, broker, *more):
@@ -170,8 +171,8 @@ class Embedded(contextlib.ExitStack):
         """Lets further brokers take a share of the topics."""
 
     def halt(self):
-        for broker in (*self.brokers.running(), self.source):
-            broker.kill()
+        self.brokers.kill()
+        self.source.kill()
 
     def destroy(self, name):
         """Removes a bookie cluster while no broker runs."""

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Self
 
-from brokers import Brokers, Member
+from brokers import Member
 from bucket_proxy import BucketProxy
 from certificates import Authority
 from deviations import require_reasons
@@ -16,8 +16,11 @@ from object_stores import Bucket
 from peers import BookieCluster, Peers
 from ports import HOST, free_port
 from postgres import Postgres
+from rest import Answer, topic_path
 from security import LOGINS, SUPERUSER, Access, token
+from waiting import wait_for
 
+RACES = "came first", "already owns", "Invalid bundle range"  # the balancer has just moved or split the bundle
 _schemas = itertools.count(1)
 
 
@@ -87,7 +90,7 @@ class Node(Member):
         return super().launch(*settings, **options)
 
 
-class Cluster(Brokers):
+class Cluster(contextlib.ExitStack):
     """Starts the stores at once, and brokers with `start`. Leaving the context without an error checks `stop`.
 
     metadata      a shared server, on which it takes a new schema, or a URL; by default it starts `postgres`
@@ -123,9 +126,9 @@ class Cluster(Brokers):
         benchmark: bool = False,
     ) -> None:
         require_reasons(*settings)
-        super().__init__(folder)
+        super().__init__()
+        self.folder, self.members, self.benchmark = folder, list[Member](), benchmark
         self.new_member, self.name, self.zones, self.delays = member, name, zones, dict(delays or {})
-        self.benchmark = benchmark
         self.links: dict[str, list[Link]] = {kind: [] for kind in ("clients", "database", "bucket", "source")}
         self.client_hosts = [HOST, *client_hosts] if client_hosts or "clients" in self.delays else []
         self.access = Access(Authority(folder / "certificates") if tls else None, SUPERUSER if logins else None)
@@ -179,7 +182,9 @@ class Cluster(Brokers):
             self.proxy.delays = dict.fromkeys(("PUT", "GET", "HEAD", "DELETE", "LIST"), delays["bucket"])
 
     def add(self) -> Member:
-        node = super().add()
+        """Adds a broker that is not started yet."""
+        node = self.enter_context(self.new_member(self.folder / f"broker-{len(self.members)}"))
+        self.members.append(node)
         if self.access != Access():
             node.secure(self.access)
         if self.name:
@@ -193,8 +198,58 @@ class Cluster(Brokers):
         return node
 
     def start(self, count: int, *settings: str, **options: Any) -> list[Member]:
+        """Adds brokers, and waits until all running brokers know each other."""
         require_reasons(*settings)  # `new_member` may be no Node
-        return super().start(count, *settings, **options)
+        for _ in range(count):
+            self.add().start(*self.settings, *settings, **options)
+        ids = {member.id for member in self.running()}
+        wait_for(
+            lambda: all(ids <= set(m.must("GET", "brokers").json()) for m in self.running()), "all have joined", 60
+        )
+        return self.members[-count:]
+
+    def running(self) -> list[Member]:
+        return [member for member in self.members if member.alive()]
+
+    def stop(self) -> None:
+        """Stops the running brokers, which must end cleanly. No broker may have failed a sanitizer or an assertion."""
+        failed = [member for member in self.running() if member.stop() != 0]
+        for member in self.members:
+            assert member.trouble() is None, member.trouble()
+        assert not failed, failed[0].log()[-4000:]
+
+    def kill(self) -> None:
+        """Kills the running brokers, so that leaving the context does not ask them for a clean end."""
+        for member in self.running():
+            member.kill()
+
+    def lookup(self, topic: str, suffix: str = "") -> Answer:
+        answer = self.running()[0].http("GET", f"/lookup/v2/topic/{topic_path(topic)}{suffix}")
+        assert answer.status == 200, answer.text
+        return answer
+
+    def owner(self, topic: str) -> Member:
+        """The topic's owner. If it has none, one is assigned."""
+        found = self.lookup(topic).json()
+        return next(
+            member for member in self.members if member.web_url in (found.get("httpUrl"), found.get("httpUrlTls"))
+        )
+
+    def bundle(self, topic: str) -> str:
+        """The topic's bundle as TENANT/NAMESPACE/RANGE."""
+        return "/".join([*topic_path(topic).split("/")[1:3], self.lookup(topic, "/bundle").text])
+
+    def move(self, topic: str, destination: Member) -> None:
+        """Transfers the topic's bundle, unless the destination owns it already."""
+
+        def has_moved() -> bool:
+            if self.owner(topic) is destination:
+                return True
+            path = f"namespaces/{self.bundle(topic)}/unload?destinationBroker={destination.id}"
+            answer = self.running()[0].rest("PUT", path)
+            return not any(text in answer.text for text in RACES) and bool(answer.ok())
+
+        wait_for(has_moved, f"the transfer of {topic}", 60, 0.1)
 
     def client(self, user: str = SUPERUSER, host: str = HOST) -> Access:
         """How that user on that host reaches all brokers."""

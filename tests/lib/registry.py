@@ -23,7 +23,7 @@ def avro_record(name, *fields):
 
 
 class RegistryBroker(Member):
-    """It keeps its port across restarts. For a cluster, set `Brokers.new_member` to this class."""
+    """It keeps its port across restarts. A Cluster takes this class as its `member`."""
 
     registry_port = 0
     registry_on = True  # at the next start

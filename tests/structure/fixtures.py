@@ -11,6 +11,7 @@ SETTINGS = {key["name"] for key in json.loads((tree.TOP / "spec/config.json").re
 IMPORT = re.compile(r"^ *(?:from|import) (\w+)", re.MULTILINE)
 LITERAL = re.compile(r'"([\w.]+)=[-\w.]+"')
 MAY_IMPORT_TESTS = {"bench/limits.py"}  # it times the steps of one test, and nothing imports it
+SITE = re.compile(r"^ *class (\w*Site)\b", re.MULTILINE)  # the usual name of a second builder of clusters
 
 
 def findings():
@@ -19,6 +20,8 @@ def findings():
         modules = IMPORT.findall(path.read_text())
         if not path.name.startswith("test_") and name not in MAY_IMPORT_TESTS:
             yield from (f"tests/{name}: imports {module}" for module in modules if module.startswith("test_"))
+        for site in SITE.findall(path.read_text()):
+            yield f"tests/{name}: build {site} on Cluster of tests/lib/cluster.py, and name it for what it adds"
         if path.name == "conftest.py":
             for file in (each for each in path.parent.glob("*.py") if each == path or each.stem in modules):
                 for setting in sorted(SETTINGS.intersection(LITERAL.findall(file.read_text()))):

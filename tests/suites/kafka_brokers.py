@@ -15,10 +15,10 @@ sys.path += [
     for folder in ("lib", "cluster", "interop", "peers", "kafka", "../tools")
 ]
 
-from brokers import Brokers
+from cluster import Cluster
+from deviations import Needed
 from kafka_security import PASSWORD, acl, connect, oxbow_settings
 from oxbowd import SMALL, Broker
-from peers import Peers
 from ports import HOST, free_port
 from rest import request
 from secured import Caller, token
@@ -51,7 +51,8 @@ class Single:
     def __init__(self, build: Path, settings: Mapping[str, object]) -> None:
         Broker.build = build
         self.folder = Path(tempfile.mkdtemp(prefix="oxbow-suite-"))
-        self.brokers = Brokers(self.folder, *(f"{name}={value}" for name, value in settings.items()))
+        needed = (Needed(f"{name}={value}", "the suite expects it") for name, value in settings.items())
+        self.brokers = Cluster(self.folder, *needed, metadata="", storage="")
         self.port = free_port()
         self.bootstrap = f"{HOST}:{self.port}"
         self.separate: list[Broker] = []  # those outside its cluster
@@ -126,7 +127,7 @@ class Proxied(Single):
 
     def start(self, stack: contextlib.ExitStack) -> None:
         stack.callback(self.proxy.start().kill)
-        peers = stack.enter_context(Peers(self.folder / "peers"))
+        peers = self.brokers.peers
         zookeeper = peers.zookeeper()
         storage = (
             f"metadataStoreUrl=zk:{zookeeper.address}/oxbow",
