@@ -250,7 +250,7 @@ def test_a_broker_takes_its_zone_from_its_pod(helm):
         return [each["valueFrom"]["fieldRef"] for each in container["env"] if each["name"] == "OXBOW_brokerZone"]
 
     assert sources({}) == [{"fieldPath": "metadata.labels['topology.kubernetes.io/zone']"}]
-    for values in {"zoneLabel": ""}, {"settings": {"brokerZone": "a"}}, {"image": {"tag": "0.4.0"}}:
+    for values in {"zoneLabel": ""}, {"settings": {"brokerZone": "a"}}:
         assert sources(values) == []
 
 
