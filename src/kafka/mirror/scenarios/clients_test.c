@@ -114,7 +114,7 @@ static void test_a_repeat_of_a_copied_batch_gets_its_offset(void **state)
         ox_buf_unref(&batches[i]);
 }
 
-// Release 0.1.0 may have given the id to a local producer, and nothing tells its batch from a repeat.
+// Stored by release 0.1.0: a local producer with the same id. Its batch cannot be distinguished from a repeat.
 static void test_no_batch_is_taken_for_a_repeat_if_the_broker_sets_the_timestamps(void **state)
 {
     PAIR;

@@ -14,7 +14,7 @@ static void fill_spans(struct kafka_world *w, int spans)
         assert_true(SEND(w, 0, NULL, spec) >= 0);
 }
 
-// Leaves the index as release 0.2.0 stores it.
+// Stored by release 0.2.0: an index whose spans have no `reach`.
 static void forget_reach(struct kafka_world *w)
 {
     struct spans *spans = &PARTITION_OF(PART(w, 0))->state.spans;
