@@ -29,8 +29,9 @@ LIBRARIES = {
 PORTS = ("pthread.h", "threads.h", "sys/socket.h", "netinet/", "arpa/", "netdb.h", "poll.h", "sys/epoll.h", "sys/random.h",
          "sys/mman.h", "sys/file.h", "sys/timerfd.h", "semaphore.h")
 PORT_FOLDERS = {"io/posix", "bench", "metastore/zookeeper"}  # the load generator's fine timer; libzookeeper's own socket
-# madvise and memfd_create, on the program's own memory: nothing comes in from outside
-MEMORY = {("io/disk/direct.c", "sys/mman.h"), ("io/kerberos/library.c", "sys/mman.h")}
+# madvise, memfd_create and inet_pton use only the program's own memory: nothing comes in from outside
+MEMORY = {("io/disk/direct.c", "sys/mman.h"), ("io/kerberos/library.c", "sys/mman.h"),
+          ("kafka/acl/host.c", "arpa/inet.h")}
 
 
 def check_edge(path, module, included, table):

@@ -1,9 +1,10 @@
 // host.c - parses and compares IP addresses and ranges.
 #include "kafka/acl/host.h"
 
+#include <arpa/inet.h>
+#include <stdio.h>
 #include <string.h>
 
-#include "base/text.h"
 #include "kafka/acl/acl.h"
 
 #define IPV4_BYTES 4u
@@ -30,58 +31,26 @@ static const char *decimal_read(const char *p, unsigned max, unsigned *ret)
     return *ret <= max ? p : NULL;
 }
 
-static const char *ipv4_read(const char *p, uint8_t *out)
+static const char *address_read(const char *p, int family, uint8_t *out)
 {
-    for (size_t i = 0; i < IPV4_BYTES && p; i++) {
-        unsigned part = 0;
-        p = i == 0 || *p++ == '.' ? decimal_read(p, UINT8_MAX, &part) : NULL;
-        out[i] = (uint8_t)part;
-    }
-    return p;
-}
-
-// Groups with single colons between them, of which the last two may be written as an IPv4 address.
-static const char *groups_read(const char *p, uint8_t out[IPV6_BYTES], size_t *length)
-{
-    for (*length = 0; *length < IPV6_BYTES && ox_hex_digit(*p) >= 0;) {
-        const char *rest = *length <= MAPPED_BYTES ? ipv4_read(p, out + *length) : NULL;
-        if (rest) {
-            *length += IPV4_BYTES;
-            return rest;
-        }
-        unsigned group = 0;
-        for (size_t digits = 0; digits < 4 && ox_hex_digit(*p) >= 0; digits++)
-            group = group << 4 | (unsigned)ox_hex_digit(*p++);
-        out[(*length)++] = (uint8_t)(group >> 8);
-        out[(*length)++] = (uint8_t)group;
-        if (*p != ':' || ox_hex_digit(p[1]) < 0)
-            break;
-        p++;
-    }
-    return p;
+    char text[INET6_ADDRSTRLEN];
+    size_t len = strspn(p, family == AF_INET ? "0123456789." : "0123456789abcdefABCDEF.:");
+    snprintf(text, sizeof text, "%.*s", (int)len, p);
+    return len < sizeof text && inet_pton(family, text, out) == 1 ? p + len : NULL;
 }
 
 static const char *ipv6_read(const char *p, uint8_t out[IPV6_BYTES])
 {
-    uint8_t tail[IPV6_BYTES] = {0};
-    size_t before = 0, after = 0;
     bool bracketed = *p == '[';
-    p = groups_read(p + bracketed, out, &before);
-    bool has_gap = ox_starts_with(p, "::");
-    if (has_gap)
-        p = groups_read(p + 2, tail, &after);
-    if (has_gap ? before + after >= IPV6_BYTES : before != IPV6_BYTES)
-        return NULL;
-    memset(out + before, 0, IPV6_BYTES - before);
-    memcpy(out + IPV6_BYTES - after, tail, after);
-    if (*p == '%')
+    p = address_read(p + bracketed, AF_INET6, out);
+    if (p && *p == '%')
         p += strcspn(p, "]/:, ");
-    return !bracketed ? p : *p == ']' ? p + 1 : NULL;
+    return !p || !bracketed ? p : *p == ']' ? p + 1 : NULL;
 }
 
 static const char *range_read(const char *p, struct range *r)
 {
-    const char *rest = ipv4_read(p, r->address + MAPPED_BYTES);
+    const char *rest = address_read(p, AF_INET, r->address + MAPPED_BYTES);
     unsigned implied = rest ? MAPPED_BYTES * 8 : 0, bits = IPV6_BYTES * 8 - implied;
     if (rest)
         memcpy(r->address, mapped, MAPPED_BYTES);
@@ -97,6 +66,17 @@ static bool range_parse(const char *text, struct range *r)
 {
     const char *rest = range_read(text, r);
     return rest && !*rest;
+}
+
+// The IPv6 address of a group member that Kafka has described has no brackets before its port.
+static bool client_parse(const char *peer, struct range *r)
+{
+    if (range_read(peer, r))
+        return true;
+    const char *port = strrchr(peer, ':');
+    char address[INET6_ADDRSTRLEN];
+    snprintf(address, sizeof address, "%.*s", port ? (int)(port - peer) : 0, peer);
+    return range_parse(address, r);
 }
 
 static bool range_is_ipv4(const struct range *r)
@@ -123,5 +103,5 @@ bool ox_acl_host_matches(const char *host, const char *peer)
     if (strcmp(host, OX_ACL_WILDCARD) == 0)
         return true;
     struct range range = {0}, client = {0};
-    return range_parse(host, &range) && range_read(peer, &client) && range_covers(&range, &client);
+    return range_parse(host, &range) && client_parse(peer, &client) && range_covers(&range, &client);
 }
