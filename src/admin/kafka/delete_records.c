@@ -4,8 +4,8 @@
 // In struct admin_each, `notes` is the request's body, and `number` is the new start of the partition at work. `flag` is
 // set once a search by time has found that.
 #include "admin/kafka/handlers.h"
-#include "admin/kafka/reset.h"
 #include "admin/rest/each.h"
+#include "base/text.h"
 #include "kafka/log/config.h"
 #include "kafka/log/mirrored.h"
 
@@ -13,7 +13,7 @@
 static int64_t body_time_ms(const json_t *body)
 {
     const json_t *timestamp = json_object_get(body, "timestamp");
-    return timestamp ? json_integer_value(timestamp) : admin_datetime_ms(ox_json_text(body, "datetime"));
+    return timestamp ? json_integer_value(timestamp) : ox_time_parse(ox_json_text(body, "datetime"), false);
 }
 
 static json_t *deletion_rows(struct admin_each *e)

@@ -3,24 +3,9 @@
 
 #include <stdckdint.h>
 #include <string.h>
-#include <time.h>
 
+#include "base/text.h"
 #include "kafka/topics/catalog.h"
-
-int64_t admin_datetime_ms(const char *text)
-{
-    struct tm time = {0};
-    const char *rest = text ? strptime(text, "%Y-%m-%dT%H:%M:%S", &time) : NULL;
-    int64_t ms = 0;
-    if (rest && *rest == '.')
-        for (int64_t unit = 100; *++rest >= '0' && *rest <= '9'; unit /= 10)
-            ms += (*rest - '0') * unit;
-    if (rest && *rest)
-        rest = strptime(rest, "%z", &time);
-    struct tm normalized = time;
-    int64_t seconds = timegm(&normalized) - time.tm_gmtoff;
-    return !rest || *rest || normalized.tm_mday != time.tm_mday ? -1 : seconds * 1000 + ms;
-}
 
 // NULL if the member is a valid target, else what it must be.
 static const char *target_parse(struct admin_reset *reset, const char *name, const json_t *value)
@@ -37,7 +22,7 @@ static const char *target_parse(struct admin_reset *reset, const char *name, con
     }
     if (strcmp(name, "datetime") == 0) {
         reset->kind = RESET_TO_TIME;
-        reset->value = admin_datetime_ms(json_string_value(value));
+        reset->value = ox_time_parse(json_string_value(value), false);
         return reset->value >= 0 ? NULL : "must be a time such as 2026-01-31T08:00:00Z";
     }
     if (strcmp(name, "timestamp") == 0)

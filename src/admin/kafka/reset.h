@@ -13,8 +13,6 @@ struct admin_reset {
     json_t *rows; // {"topic", "partition", "offset", "newOffset"}; the caller releases it
 };
 
-// "2026-01-31T08:00:00", in UTC unless a zone follows. Negative if it is NULL or not such a time.
-int64_t admin_datetime_ms(const char *text);
 // Reads the request's body.
 bool admin_reset_parse(struct admin_request *r, struct admin_reset *reset) OX_CHECKED;
 // Fills `rows` with the partitions that the body selects. `group` is its report, or NULL if it does not exist.

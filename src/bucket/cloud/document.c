@@ -91,18 +91,10 @@ void cloud_xml_find(struct ox_buf document, const char *suffix, struct ox_str *o
 
 bool cloud_time_parse(const char *text, uint64_t *ret_ms)
 {
-    struct tm tm = {0};
-    const char *rest = strptime(text, "%Y-%m-%dT%H:%M:%S", &tm);
-    if (rest && *rest == '.')
-        rest += 1 + strspn(rest + 1, "0123456789");
-    rest = rest ? strptime(rest, "%z", &tm) : NULL;
-    if (!rest || *rest)
-        return false;
-    int64_t zone = tm.tm_gmtoff, seconds = timegm(&tm) - zone;
-    if (seconds <= 0)
-        return false;
-    *ret_ms = (uint64_t)seconds * 1000;
-    return true;
+    int64_t seconds = ox_time_parse(text, true) / 1000;
+    if (seconds > 0)
+        *ret_ms = (uint64_t)seconds * 1000;
+    return seconds > 0;
 }
 
 bool cloud_date_parse(const char *text, uint64_t *ret_ms)

@@ -150,6 +150,16 @@ static void test_sign_matches_the_published_examples(void **state)
     cloud_keys_fini(&keys);
 }
 
+static void test_times_need_a_zone_and_are_whole_seconds(void **state)
+{
+    uint64_t ms = 0;
+    (void)state;
+    assert_true(cloud_time_parse("2024-05-01T12:00:00.2500000Z", &ms));
+    assert_int_equal(ms, 1714564800000);
+    assert_false(cloud_time_parse("2024-05-01T12:00:00", &ms));
+    assert_false(cloud_time_parse("2024-02-31T12:00:00Z", &ms));
+}
+
 // The example is from RFC 1321.
 static void test_md5_works_where_openssl_allows_only_fips_algorithms(void **state)
 {
@@ -261,6 +271,7 @@ int main(void)
         cmocka_unit_test(test_variables_supply_only_what_the_uri_lacks),
         cmocka_unit_test(test_scheme_tells_buckets_apart_by_their_location),
         cmocka_unit_test(test_sign_matches_the_published_examples),
+        cmocka_unit_test(test_times_need_a_zone_and_are_whole_seconds),
         cmocka_unit_test(test_md5_works_where_openssl_allows_only_fips_algorithms),
         cmocka_unit_test(test_source_is_the_one_that_is_configured),
         cmocka_unit_test(test_sts_uses_fips_unless_the_bucket_does_not),

@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "base/mem.h"
+#include "base/text.h"
 #include "oxbowctl/verbs/verbs.h"
 
 #define SHADOW_SOURCE "PULSAR.SHADOW_SOURCE" // the property that makes a topic a shadow
@@ -79,44 +80,14 @@ int ctl_topics_partitioned_lookup(struct ctl *ctl)
 
 // ---- the message of a time ------------------------------------------------------------------------------------------
 
-// "+02:00", "-0130" or "Z", in seconds. False: it is none.
-static bool zone_parse(const char *text, int64_t *ret)
-{
-    int hours, minutes, end = 0;
-    *ret = 0;
-    if (strcmp(text, "Z") == 0 || strcmp(text, "z") == 0)
-        return true;
-    if ((*text != '+' && *text != '-') || sscanf(text + 1, "%2d:%2d%n", &hours, &minutes, &end) != 2 || text[1 + end])
-        return false;
-    *ret = (hours * 3600 + minutes * 60) * (*text == '-' ? -1 : 1);
-    return hours <= 18 && minutes < 60;
-}
-
-// ms since 1970, or "2026-01-31T12:00:00Z" with a part of a second and another zone allowed. False: it is neither.
-static bool time_parse(const char *text, int64_t *ret_ms)
-{
-    struct tm parts = {0};
-    int64_t zone, ms = 0, unit = 100;
-    if (ox_parse_i64(text, 0, INT64_MAX, ret_ms) == OX_OK)
-        return true;
-    const char *rest = strptime(text, "%Y-%m-%dT%H:%M:%S", &parts);
-    if (!rest)
-        return false;
-    if (*rest == '.')
-        for (rest++; *rest >= '0' && *rest <= '9'; rest++, unit /= 10)
-            ms += (*rest - '0') * unit;
-    if (!zone_parse(rest, &zone))
-        return false;
-    *ret_ms = ((int64_t)timegm(&parts) - zone) * 1000 + ms;
-    return *ret_ms >= 0;
-}
-
 int ctl_topics_message_id(struct ctl *ctl)
 {
     int64_t ms;
     json_auto_t *answer = NULL;
     const char *text = ctl_text(ctl, "--datetime");
-    if (!time_parse(text, &ms))
+    if (ox_parse_i64(text, 0, INT64_MAX, &ms) != OX_OK)
+        ms = ox_time_parse(text, true);
+    if (ms < 0)
         return ctl_misuse(ctl, "--datetime expects a time such as 2026-01-31T12:00:00Z or ms since 1970, not '%s'", text);
     json_object_set_new(ctl->names, "time", json_sprintf("%lld", (long long)ms));
     int status = ctl_row_ask(ctl, &answer);
