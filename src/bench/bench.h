@@ -27,7 +27,7 @@ struct bench_options {
     struct ox_client_options *connection; // tokens and certificates
     bool json;
 };
-// Reads the options of a mode ("publish", "null", "disk"). False: a message was printed.
+// Reads the options of the mode that argv[0] names, such as "publish". False: a message was printed.
 bool bench_options_parse(struct bench_options *o, struct ox_client_options *connection, int argc, char **argv);
 // Creates `count` Pulsar clients, or none for a kafka:// URL. False: a message was printed.
 bool bench_clients_new(const struct bench_options *o, struct ox_net *net, struct ox_client **clients, size_t count);

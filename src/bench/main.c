@@ -48,7 +48,7 @@ int main(int argc, char **argv)
     }
     for (size_t i = 0; i < OX_COUNT(modes); i++)
         if (strcmp(modes[i].name, argv[1]) == 0)
-            return bench_options_parse(&o, &connection, argc - 2, argv + 2) ? modes[i].run(&o) : 2;
+            return bench_options_parse(&o, &connection, argc - 1, argv + 1) ? modes[i].run(&o) : 2;
     fprintf(stderr, "oxbow-bench: unknown mode '%s': use publish, drain, null or disk (oxbow-bench --help)\n", argv[1]);
     return 2;
 }

@@ -1,4 +1,5 @@
 // options.c - the command line of oxbow-bench.
+#include <getopt.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -7,10 +8,13 @@
 #include "bench/bench.h"
 #include "bench/kafka.h"
 
+#define LONG_OPTIONS_MAX 64u
+#define LONG_OPTION_CODE 256 // getopt_long returns this plus the option's index
+
 enum option_kind { OPTION_TEXT, OPTION_COUNT, OPTION_BYTES, OPTION_TIME, OPTION_FORMAT };
 
 // One option: where its value goes, what it means and what holds without it.
-struct option {
+struct option_row {
     const char *name;
     enum option_kind kind;
     void *to;
@@ -55,7 +59,7 @@ struct option {
 void bench_usage(void)
 {
     struct bench_options o;
-    const struct option rows[] = OPTION_ROWS(&o);
+    const struct option_row rows[] = OPTION_ROWS(&o);
     fputs("usage: oxbow-bench publish|drain|null|disk [OPTION VALUE]...\n"
           "\n"
           "  publish  send messages on a fixed schedule (open loop); latency counts from the scheduled time\n"
@@ -70,7 +74,7 @@ void bench_usage(void)
     ox_client_options_print(stdout);
 }
 
-static enum ox_err option_set(const struct option *row, const char *value)
+static enum ox_err option_set(const struct option_row *row, const char *value)
 {
     switch (row->kind) {
     case OPTION_TEXT: *(const char **)row->to = value; return OX_OK;
@@ -84,12 +88,31 @@ static enum ox_err option_set(const struct option *row, const char *value)
     return OX_E_INVALID;
 }
 
-static const struct option *option_find(const struct option *rows, size_t count, const char *name)
+// `rows` ends with -o. The client's options follow the long ones, at the indexes from `count` - 1.
+static bool options_read(struct bench_options *o, const struct option_row *rows, size_t count, int argc, char **argv)
 {
-    for (size_t i = 0; i < count; i++)
-        if (strcmp(rows[i].name, name) == 0)
-            return &rows[i];
-    return NULL;
+    struct option options[LONG_OPTIONS_MAX] = {0};
+    const struct option_row *format = &rows[--count];
+    const struct ox_client_option *shared = ox_client_option_table;
+    for (size_t i = 0; i < count || shared[i - count].name; i++) {
+        OX_ASSERT(i + 1 < LONG_OPTIONS_MAX);
+        const char *name = i < count ? rows[i].name : shared[i - count].name;
+        int has_arg = i < count || shared[i - count].value ? required_argument : no_argument;
+        options[i] = (struct option){name + strlen("--"), has_arg, NULL, LONG_OPTION_CODE + (int)i};
+    }
+    while (optind < argc) {
+        const char *word = argv[optind];
+        int code = getopt_long(argc, argv, "+:o:", options, NULL);
+        size_t i = (size_t)(code - LONG_OPTION_CODE);
+        if (code >= LONG_OPTION_CODE && i >= count) {
+            ox_client_options_set(o->connection, &shared[i - count], optarg ? optarg : "");
+        } else if (code == '?' || code == -1 || code == ':' || option_set(code == 'o' ? format : &rows[i], optarg) != OX_OK) {
+            fprintf(stderr, "oxbow-bench: %s %.*s (see oxbow-bench --help)\n",
+                    code == '?' || code == -1 ? "unknown option" : "missing or invalid value after", (int)strcspn(word, "=:."), word);
+            return false;
+        }
+    }
+    return true;
 }
 
 static bool options_make_sense(const struct bench_options *o)
@@ -136,23 +159,13 @@ bool bench_clients_new(const struct bench_options *o, struct ox_net *net, struct
 bool bench_options_parse(struct bench_options *o, struct ox_client_options *connection, int argc, char **argv)
 {
     *o = (struct bench_options){.connection = connection};
-    const struct option rows[] = OPTION_ROWS(o);
+    const struct option_row rows[] = OPTION_ROWS(o);
     for (size_t i = 0; i < OX_COUNT(rows); i++)
         if (option_set(&rows[i], rows[i].standard) != OX_OK)
             OX_UNREACHABLE("a standard value is not valid");
     const char *standard_url = o->service_url;
-    for (int i = 0; i < argc;) {
-        const char *name = argv[i++];
-        const struct option *row = option_find(rows, OX_COUNT(rows), name);
-        const struct ox_client_option *shared = ox_client_option_find(name, strlen(name));
-        if (shared && (!shared->value || i < argc)) {
-            ox_client_options_set(connection, shared, shared->value ? argv[i++] : "");
-        } else if (!row || i >= argc || option_set(row, argv[i++]) != OX_OK) {
-            fprintf(stderr, "oxbow-bench: %s %.*s (see oxbow-bench --help)\n",
-                    row || shared ? "missing or invalid value after" : "unknown option", (int)strcspn(name, "=:."), name);
-            return false;
-        }
-    }
+    if (!options_read(o, rows, OX_COUNT(rows), argc, argv))
+        return false;
     if (strcmp(o->consumer_url, "same") == 0)
         o->consumer_url = NULL;
     return options_make_sense(o) && options_load_connection(o, o->service_url != standard_url);

@@ -1,5 +1,6 @@
 // main.c - oxbowd: command line, configuration, then the broker until a signal ends it.
 #include <errno.h>
+#include <getopt.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -113,26 +114,10 @@ static int print_config_help(void)
     return 0;
 }
 
-// One option that takes a value. True if argv[*i] is it; *ret is NULL if the value is missing.
-static bool take_value(int argc, char **argv, int *i, const char *name, const char **ret)
-{
-    size_t len = strlen(name);
-    if (strncmp(argv[*i], name, len) != 0)
-        return false;
-    if (argv[*i][len] == '=') {
-        *ret = argv[*i] + len + 1;
-        return true;
-    }
-    if (argv[*i][len])
-        return false;
-    *ret = *i + 1 < argc ? argv[++*i] : NULL;
-    return true;
-}
-
 // The argument is not shown, because a mistaken URI may hold a secret.
 static int parse_bucket(struct options *o, const char *text)
 {
-    const char *equals = text ? strchr(text, '=') : NULL;
+    const char *equals = strchr(text, '=');
     if (!equals || !ox_storage_uri_is_bucket(equals + 1))
         return usage_error("--register-bucket needs", "NAME=s3://BUCKET/PREFIX");
     OX_CLEANUP(ox_free_ptr)
@@ -141,74 +126,80 @@ static int parse_bucket(struct options *o, const char *text)
     return -1;
 }
 
-static int parse_list_id(struct options *o)
+static int parse_accept_loss(struct options *o, const char *id)
 {
-    o->accept_loss =
-        strlen(o->list_id) == RESTORE_LIST_ID_LEN && strspn(o->list_id, "0123456789abcdef") == RESTORE_LIST_ID_LEN;
-    return o->accept_loss
-               ? -1
-               : usage_error("--accept-loss= needs", "the id that --restore-metadata has printed after its list");
+    o->accept_loss = true;
+    o->list_id = id;
+    if (id && (strlen(id) != RESTORE_LIST_ID_LEN || id[strspn(id, "0123456789abcdef")]))
+        return usage_error("--accept-loss= needs", "the id that --restore-metadata has printed after its list");
+    return -1;
 }
 
 // The URI is not shown, as above.
-static int parse_source(const struct options *o)
+static int parse_source(struct options *o, const char *uri)
 {
-    return ox_storage_uri_is_bucket(o->from_bucket) ? -1 : usage_error("--from-bucket= needs", "s3://BUCKET/PREFIX");
+    o->from_bucket = uri ? uri : "";
+    return !uri || ox_storage_uri_is_bucket(uri) ? -1 : usage_error("--from-bucket= needs", "s3://BUCKET/PREFIX");
 }
 
 static int parse_snapshot(struct options *o, const char *text)
 {
-    bool is_valid = text && ox_parse_i64(text, 1, INT64_MAX, &o->snapshot) == OX_OK;
+    bool is_valid = ox_parse_i64(text, 1, INT64_MAX, &o->snapshot) == OX_OK;
     return is_valid ? -1 : usage_error("--snapshot needs", "a number, as oxbowctl metadata snapshots shows it");
 }
 
-// -1: go on; else the exit status.
-static int parse_one(struct options *o, int argc, char **argv, int *i)
+static const struct option long_options[] = {
+    {"config", required_argument, NULL, 'c'},
+    {"data", required_argument, NULL, 'D'},
+    {"set", required_argument, NULL, 's'},
+    {"lenient", no_argument, NULL, 'l'},
+    {"check-config", no_argument, NULL, 'C'},
+    {"copy-metadata-to", required_argument, NULL, 'M'},
+    {"copy-settings-to", required_argument, NULL, 'S'},
+    {"restore-metadata", no_argument, NULL, 'r'},
+    {"from-bucket", optional_argument, NULL, 'f'},
+    {"snapshot", required_argument, NULL, 'N'},
+    {"replace-original", no_argument, NULL, 'o'},
+    {"dry-run", no_argument, NULL, 'n'},
+    {"accept-loss", optional_argument, NULL, 'a'},
+    {"restored-storage", required_argument, NULL, 'R'},
+    {"register-bucket", required_argument, NULL, 'b'},
+    {"help-config", no_argument, NULL, 'H'},
+    {"version", no_argument, NULL, 'V'},
+    {"help", no_argument, NULL, 'h'},
+    {0},
+};
+
+// Reads the next option. Returns -1 to go on, or else the exit status.
+static int parse_one(struct options *o, int argc, char **argv)
 {
-    const char *name = argv[*i], *value = NULL;
-    if (take_value(argc, argv, i, "--config", &value))
-        o->sources.file = value;
-    else if (take_value(argc, argv, i, "--data", &value))
-        o->data_dir = value;
-    else if (take_value(argc, argv, i, "--set", &value))
-        o->sets[o->sources.set_count++] = value;
-    else if (take_value(argc, argv, i, "--copy-metadata-to", &value))
-        o->copy_to = value;
-    else if (take_value(argc, argv, i, "--copy-settings-to", &value))
-        o->settings_to = value;
-    else if (take_value(argc, argv, i, "--register-bucket", &value))
-        return parse_bucket(o, value);
-    else if (take_value(argc, argv, i, "--restored-storage", &value))
-        ox_kv_set(&o->older, value ? value : "", "");
-    else if (strcmp(name, "--lenient") == 0)
-        return o->sources.lenient = true, -1;
-    else if (strcmp(name, "--check-config") == 0)
-        return o->check_only = true, -1;
-    else if (strcmp(name, "--restore-metadata") == 0)
-        return o->restore = true, -1;
-    else if (strcmp(name, "--from-bucket") == 0)
-        return o->from_bucket = "", -1;
-    else if (take_value(argc, argv, i, "--from-bucket", &o->from_bucket))
-        return parse_source(o);
-    else if (take_value(argc, argv, i, "--snapshot", &value))
-        return parse_snapshot(o, value);
-    else if (strcmp(name, "--replace-original") == 0)
-        return o->replaces_original = true, -1;
-    else if (strcmp(name, "--dry-run") == 0)
-        return o->dry_run = true, -1;
-    else if (strcmp(name, "--accept-loss") == 0)
-        return o->accept_loss = true, -1;
-    else if (take_value(argc, argv, i, "--accept-loss", &o->list_id))
-        return parse_list_id(o);
-    else if (strcmp(name, "--help-config") == 0)
-        return print_config_help();
-    else if (strcmp(name, "--version") == 0)
-        return printf("oxbowd %s\n", OX_VERSION) < 0;
-    else if (strcmp(name, "--help") == 0 || strcmp(name, "-h") == 0)
-        return fputs(usage, stdout) < 0;
-    else
-        return unknown_argument(name, *i);
-    return value ? -1 : usage_error("a value is missing after", name);
+    int at = optind, row = -1, code = getopt_long(argc, argv, "+:h", long_options, &row);
+    // getopt_long also accepts abbreviations, which a later option could make ambiguous.
+    if (row >= 0 && strcspn(argv[at], "=") != strlen("--") + strlen(long_options[row].name))
+        return unknown_argument(argv[at], at);
+    switch (code) {
+    case 'c': o->sources.file = optarg; break;
+    case 'D': o->data_dir = optarg; break;
+    case 's': o->sets[o->sources.set_count++] = optarg; break;
+    case 'l': o->sources.lenient = true; break;
+    case 'C': o->check_only = true; break;
+    case 'M': o->copy_to = optarg; break;
+    case 'S': o->settings_to = optarg; break;
+    case 'r': o->restore = true; break;
+    case 'f': return parse_source(o, optarg);
+    case 'N': return parse_snapshot(o, optarg);
+    case 'o': o->replaces_original = true; break;
+    case 'n': o->dry_run = true; break;
+    case 'a': return parse_accept_loss(o, optarg);
+    case 'R': ox_kv_set(&o->older, optarg, ""); break;
+    case 'b': return parse_bucket(o, optarg);
+    case 'H': return print_config_help();
+    case 'V': return printf("oxbowd %s\n", OX_VERSION) < 0;
+    case 'h': return fputs(usage, stdout) < 0;
+    case ':': return usage_error("a value is missing after", argv[at]);
+    default: return unknown_argument(argv[at], at);
+    }
+    return -1;
 }
 
 // What runs beside the broker.
@@ -463,8 +454,8 @@ int main(int argc, char **argv)
     o.sets = ox_calloc((size_t)argc + 1, sizeof *o.sets);
     o.sources.sets = o.sets;
     o.sources.environment = environ;
-    for (int i = 1; i < argc && status < 0; i++)
-        status = parse_one(&o, argc, argv, &i);
+    while (optind < argc && status < 0)
+        status = parse_one(&o, argc, argv);
     if (status < 0 && o.dry_run && !o.restore)
         status = usage_error("--dry-run needs", "--restore-metadata");
     if (status < 0 && o.accept_loss && !o.restore)

@@ -440,9 +440,19 @@ def test_bad_settings_in_the_environment_are_named(new_broker):
     assert status == 2 and "maxMessageSize" in sentence(text) and "tiny" in text
 
 
-def test_unknown_options_are_named(new_broker):
-    done = subprocess.run([new_broker.command()[0], "--dta", "x"], capture_output=True, text=True)
-    assert done.returncode == 2 and "--dta" in done.stderr
+@pytest.mark.parametrize(
+    ("words", "error"),
+    [
+        ("--dta x", "unknown option --dta"),
+        ("--conf=x", "unknown option --conf"),
+        ("--check-config --data", "a value is missing after --data"),
+        ("--check-config key=x", "unknown option in argument 2; write a setting as --set KEY=VALUE"),
+        ("--accept-loss=", "--accept-loss= needs the id that --restore-metadata has printed after its list"),
+    ],
+)
+def test_bad_options_are_named(new_broker, words, error):
+    done = subprocess.run([new_broker.command()[0], *words.split()], capture_output=True, text=True)
+    assert (done.returncode, done.stderr.splitlines()[0]) == (2, f"oxbowd: {error}")
 
 
 def test_messages_that_fit_no_segment_are_refused_at_the_start(new_broker):
