@@ -7,10 +7,11 @@
 #include "base/encoding/json.h"
 #include "base/mem.h"
 #include "base/text.h"
+#include "io/disk/whole_file.h"
 #include "io/tls/tls.h"
 
+#define TOKEN_FILE_BYTES_MAX (4u << 20)
 #define PADDING " \t\r\n\"'"
-#define BYTE_ORDER_MARK "\xef\xbb\xbf"
 
 static char *text_dup_trimmed(const char *text, size_t len, const char *padding)
 {
@@ -40,7 +41,7 @@ static char *parameter_dup(const char *parameters, const char *name)
 // The token goes into an HTTP header, so it must be one word.
 static bool token_set(struct ox_credentials *c, const char *text, struct ox_str *why)
 {
-    text = ox_skip_prefix(text, BYTE_ORDER_MARK);
+    text += ox_byte_order_mark_len(text); // also after --token "$(cat FILE)"
     text = ox_skip_prefix(text + strspn(text, PADDING), "Bearer ");
     char *token = text_dup_trimmed(text, strlen(text), PADDING);
     bool valid = *token != 0;
@@ -66,8 +67,11 @@ void ox_credentials_set_token(struct ox_credentials *c, const char *token)
 static bool token_read(struct ox_credentials *c, struct ox_str *why)
 {
     OX_CLEANUP(ox_str_fini)
-    struct ox_str text = {0};
-    return ox_tls_read_file(c->token_path, &text, why) == OX_OK && token_set(c, ox_str_get(&text), why);
+    struct ox_str text = {0}, fault = {0};
+    if (ox_text_file_read(c->token_path, TOKEN_FILE_BYTES_MAX, OX_UTF8, &text, &fault))
+        return token_set(c, ox_str_get(&text), why);
+    ox_str_addf(why, "cannot read %s: %s", c->token_path, fault.data);
+    return false;
 }
 
 static bool plugin_token(struct ox_credentials *c, const char *parameters, struct ox_str *why)

@@ -87,7 +87,7 @@ def test_a_sas_token_in_a_file_is_replaced_and_kept_secret(azurite, new_broker, 
     for pasted in (f"{uri}&{tokens[1]}", f"{azurite.url}/{container.name}?{tokens[1]}", f"AccountKey={KEY}"):
         refusal = storage(broker, "register", "cloud", "--uri", pasted, status=1)
         assert "sig=" not in refusal and KEY not in refusal
-    file.write_text(f'[azure]\r\nsas_token = "?{tokens[1]}"\r\n', encoding="utf-16")
+    file.write_text(f'[azure]\r\nsas_token = "?{tokens[1]}"\r\n', encoding="utf-8-sig")
     storage(broker, "register", "cloud", "--uri", uri)
     move(broker, "cloud")
     broker.ctl("produce", "numbers", stdin=lines(range(10)))

@@ -126,7 +126,7 @@ def test_an_external_account_impersonates_a_service_account(google, bucket, key_
 def test_a_key_file_works_as_people_save_it(bucket, key_file):
     text = key_file.read_text()
     windows = text.replace("\n", "\r\n").replace("\\n", "\\r\\n") + "\r\n"
-    for saved in (windows.encode("utf-8-sig"), windows.encode("utf-16"), base64.b64encode(text.encode()) + b"\n"):
+    for saved in (windows.encode("utf-8-sig"), base64.b64encode(text.encode()) + b"\n"):
         key_file.write_bytes(saved)
         assert drive(bucket.uri(), "list") == ["OK"]
 

@@ -72,6 +72,10 @@ def test_file_is_not_cut_at_a_zero_byte(content):
     assert "save it as UTF-8" in refusal(content)
 
 
+def test_file_in_another_encoding_is_refused():
+    assert re.search(r"/dev/stdin: it is not valid UTF-8; .*iconv", refusal("superUserRoles=jos\xe9".encode("latin-1")))
+
+
 @pytest.mark.parametrize(
     "address", ["host:6650", "pulsar://host", "host#comment", "“host”", '"host', "host;", "[::1]:1"]
 )

@@ -31,7 +31,7 @@ def ask(ctl):
 def test_a_file_is_one_schema_however_it_was_saved(ctl, ask, topic, tmp_path, kind):
     name, text = FILES[kind]
     windows = "\ufeff" + text.replace("\n", "\r\n")
-    for saved in (text.encode(), windows.encode(), windows.encode("utf-16-le"), windows.encode("utf-16-be")):
+    for saved in (text.encode(), windows.encode()):
         (tmp_path / name).write_bytes(saved)
         number = ask("register", topic, tmp_path / name)["id"]
     assert ask("versions", topic) == [1]
@@ -44,6 +44,7 @@ def test_a_file_is_one_schema_however_it_was_saved(ctl, ask, topic, tmp_path, ki
 def test_mistakes_name_their_cause(ctl, topic):
     assert "give --type" in ctl("register", topic, "-", stdin='{"type":"string"}', status=2).stderr
     assert "save it as UTF-8" in ctl("register", topic, "-", stdin=b'"\xe4"', status=1).stderr
+    assert "iconv -f UTF-16" in ctl("register", topic, "-", stdin='"int"'.encode("utf-16"), status=1).stderr
     assert "is empty" in ctl("register", topic, "-", status=1).stderr
     assert "not 'a=b'" in ctl("register", topic, "-", "-r", "a=b", stdin='"int"', status=2).stderr
     assert "error_code" not in ctl("get", topic, status=1).stderr

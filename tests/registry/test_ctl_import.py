@@ -233,6 +233,8 @@ def test_the_source_gets_only_its_own_login(broker, tmp_path):
         copy(broker, source.url.replace("//", "//me:s3%2Fcr,et@") + "/", *trust)
         lines = f"basic.auth.user.info = me:s3/cr,et\r\nschema.registry.ssl.truststore.location={authority}\r\n"
         properties.write_text(lines, "utf-16")
+        assert "iconv -f UTF-16 -t ISO-8859-1" in refusal(broker, source.url, "--config-file", properties)
+        properties.write_text(lines, "utf-8-sig")
         copy(broker, source.url, "--config-file", properties)
         source.authorization = "Bearer abc"
         source.intercept = lambda path: (307, {}, ("Location", elsewhere.url + path))

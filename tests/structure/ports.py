@@ -6,19 +6,21 @@ import tree
 CALLS = re.compile(
     r"(?<![\w.>])(time|clock|clock_gettime|gettimeofday|rand|srand|random|srandom|getrandom|arc4random|open|openat|creat|fopen|fdopen|"
     r"pread|pwrite|pwritev|preadv|fsync|fdatasync|unlink|rename|mkdir|opendir|socket|bind|listen|accept|connect|sendmsg|"
-    r"recvmsg|pthread_\w+|thrd_\w+|sleep|usleep|nanosleep|fork|mmap|ox_whole_file_read)\s*\(")
+    r"recvmsg|pthread_\w+|thrd_\w+|sleep|usleep|nanosleep|fork|mmap|ox_whole_file_read|ox_text_file_read)\s*\(")
 # The ports' bodies, and the programs that people run.
 FREE = ("io/posix/", "oxbowd/", "oxbowctl/", "bench/")
+WHOLE_FILE = {"ox_whole_file_read", "ox_text_file_read"}
 # LMDB opens its own files, so the job that opens it makes and syncs their folder as well.
 LMDB = {"metastore/lmdb.c": {"mkdir", "open", "fsync", "unlink", "fdopen"},  # and the temporary file of a view
         "ledger/store/table.c": {"mkdir", "open", "fsync"},
         "io/lmdb/verify.c": {"open", "pread", "pwrite", "fsync"},
         "io/tls/confined.c": {"open"},  # a job reads a mirror's secrets; it needs real paths, which the file port lacks
-        "bucket/cloud/credentials.c": {"ox_whole_file_read"},  # keys, authorities
-        "recovery/snapshots/format.c": {"ox_whole_file_read"},  # a key, at the start
-        "metastore/postgres/password.c": {"ox_whole_file_read"},  # the store runs only on the real loop
-        "io/disk/whole_file.c": {"fopen", "ox_whole_file_read"}, "io/disk/whole_file.h": {"ox_whole_file_read"},
-        "io/tls/material.c": {"ox_whole_file_read"}}  # keys and tokens are read before a loop runs; simulations give them in memory
+        "bucket/cloud/credentials.c": WHOLE_FILE,  # keys, authorities
+        "recovery/snapshots/format.c": WHOLE_FILE,  # a key, at the start
+        "metastore/postgres/password.c": WHOLE_FILE,  # the store runs only on the real loop
+        "io/disk/whole_file.c": {"fopen", *WHOLE_FILE}, "io/disk/whole_file.h": WHOLE_FILE,
+        "client/credentials.c": WHOLE_FILE, "client/options/options.c": WHOLE_FILE,  # a token; client.conf
+        "io/tls/material.c": WHOLE_FILE}  # keys and tokens are read before a loop runs; simulations give them in memory
 ATTRIBUTE_LINES = re.compile(r"^\s*#")
 
 

@@ -7,6 +7,7 @@
 #include "base/encoding/properties.h"
 #include "base/map.h"
 #include "base/mem.h"
+#include "base/text.h"
 
 #define CREDENTIALS_BYTES_MAX 512U // the cost of a hash grows with the password
 #define HASH_ALPHABET "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789./"
@@ -64,12 +65,13 @@ static const char *passwords_add(struct ox_passwords *passwords, char *line, siz
 
 struct ox_passwords *ox_passwords_new(const char *text, size_t len, struct ox_str *error)
 {
-    if (memchr(text, 0, len)) {
-        ox_str_adds(error, "it contains zero bytes, as UTF-16 does; save it as UTF-8");
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str file = {0};
+    ox_str_add(&file, text, len);
+    if (!ox_text_decode(&file, OX_UTF8, error))
         return NULL;
-    }
     struct ox_passwords *passwords = ox_malloc(sizeof *passwords);
-    char *rest = passwords->text = ox_strndup(text, len);
+    char *rest = passwords->text = ox_str_take(&file);
     const char *why = NULL;
     size_t number = 0;
     for (; rest && !why; number++) {

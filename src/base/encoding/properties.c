@@ -5,9 +5,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text.h"
+
 #define BLANKS " \t\f" // of Java's dialect
 
-// ---- Java's encodings and escapes
+// ---- Java's escapes
 
 // Appends a UTF-16 unit as UTF-8. *high keeps the first half of a surrogate pair.
 static void text_add_unit(struct ox_str *out, unsigned unit, unsigned *high)
@@ -21,22 +23,6 @@ static void text_add_unit(struct ox_str *out, unsigned unit, unsigned *high)
     ox_str_add(out, &(uint8_t){(uint8_t)(lead[more] | code >> 6 * more)}, 1);
     while (more--)
         ox_str_add(out, &(uint8_t){(uint8_t)(0x80 | (code >> 6 * more & 0x3F))}, 1);
-}
-
-void ox_properties_decode(struct ox_str *out, const uint8_t *bytes, size_t len)
-{
-    unsigned high = 0;
-    bool little = len >= 2 && memcmp(bytes, "\xFF\xFE", 2) == 0, big = len >= 2 && memcmp(bytes, "\xFE\xFF", 2) == 0;
-    if (little || big) {
-        for (size_t i = 2; i + 1 < len; i += 2)
-            text_add_unit(out, (unsigned)bytes[i + little] << 8 | bytes[i + big], &high);
-    } else if (len && ox_utf8_valid((const char *)bytes, len)) {
-        size_t mark = len >= 3 && memcmp(bytes, "\xEF\xBB\xBF", 3) == 0 ? 3 : 0;
-        ox_str_add(out, bytes + mark, len - mark);
-    } else {
-        for (size_t i = 0; i < len; i++)
-            text_add_unit(out, bytes[i], &high);
-    }
 }
 
 const char *ox_properties_unescape(const char *p, const char *stops, struct ox_str *out)
@@ -73,8 +59,9 @@ char *ox_properties_strip(char *text, const char *padding)
 // The length of the invisible character at the start of the text, or 0.
 static size_t properties_blank(const char *text)
 {
-    if (strncmp(text, "\xef\xbb\xbf", 3) == 0)
-        return 3;
+    size_t mark = ox_byte_order_mark_len(text);
+    if (mark)
+        return mark;
     return strncmp(text, "\xc2\xa0", 2) == 0 ? 2 : isspace((unsigned char)*text) != 0;
 }
 
@@ -167,7 +154,8 @@ static void properties_split_java(struct ox_properties *p)
     ox_str_add(&p->plain, "", 1);
     if (rest) {
         rest += strspn(rest, BLANKS);
-        rest = ox_properties_unescape(rest + (*rest == '=' || *rest == ':'), "", &p->plain);
+        p->literal = rest + (*rest == '=' || *rest == ':');
+        rest = ox_properties_unescape(p->literal, "", &p->plain);
     }
     p->key = p->plain.data;
     p->value = rest ? p->plain.data + value_at : NULL;

@@ -14,7 +14,7 @@ struct ox_properties {
     int number;          // read-only: the line on which the setting begins, from 1
     const char *key;     // read-only: the whole line if it has neither '=' nor ':'
     const char *value;   // read-only: without comment, quotes and escapes; NULL if the line has no separator
-    const char *literal; // read-only: the value as it was written; only in the lenient dialect
+    const char *literal; // read-only: the value as it was written, unless `value` is NULL
     // private
     int lines;
     struct ox_str line, plain;
@@ -27,8 +27,6 @@ bool ox_properties_next(struct ox_properties *p);
 // Frees a reader that has not reached the end.
 void ox_properties_fini(struct ox_properties *p);
 
-// Appends a file as UTF-8. A file that is neither UTF-16 nor UTF-8 has Java's encoding, Latin-1.
-void ox_properties_decode(struct ox_str *out, const uint8_t *bytes, size_t len);
 // Appends text without Java's escapes, and returns the first unescaped character of `stops`, or the end. NULL after a
 // bad escape.
 const char *ox_properties_unescape(const char *p, const char *stops, struct ox_str *out);

@@ -94,17 +94,14 @@ ox_step cloud_renewal_post_form(struct cloud_renewal *r, const char *path, ox_st
 static void renewal_read_job(struct ox_job *job)
 {
     struct cloud_renewal *r = CONTAINER_OF(job, struct cloud_renewal, read);
-    OX_CLEANUP(ox_str_fini)
-    struct ox_str bytes = {0};
-    r->file_errno = ox_whole_file_read(r->path, DOCUMENT_BYTES_MAX, &bytes);
-    ox_properties_decode(&r->file, (const uint8_t *)bytes.data, bytes.len);
+    r->is_read = ox_text_file_read(r->path, DOCUMENT_BYTES_MAX, OX_UTF8, &r->file, &r->file_fault);
 }
 
 static ox_step renewal_judge_file(struct ox_seq *s)
 {
     struct cloud_renewal *r = cloud_renewal_of(s);
-    if (r->file_errno != 0)
-        return cloud_renewal_fail(r, OX_E_BUCKET_MISCONFIGURED, "%s cannot be read: %s", r->path, strerror(r->file_errno));
+    if (!r->is_read)
+        return cloud_renewal_fail(r, OX_E_BUCKET_MISCONFIGURED, "%s cannot be read: %s", r->path, r->file_fault.data);
     r->text = r->file.data ? ox_properties_trim(r->file.data) : "";
     return OX_GOTO(s, r->loaded);
 }
@@ -198,6 +195,7 @@ static void renewal_done(struct ox_seq *s, enum ox_err err)
     renewal_clear_answer(r);
     cloud_keys_fini(&r->keys);
     ox_str_fini(&r->file);
+    ox_str_fini(&r->file_fault);
     ox_str_fini(&r->url);
     ox_str_fini(&r->headers);
     ox_str_fini(&r->form);

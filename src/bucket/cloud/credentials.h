@@ -53,8 +53,8 @@ struct cloud_renewal {
     // private
     struct cloud_credentials *credentials;
     struct ox_job read;
-    struct ox_str file, url;
-    int file_errno;
+    struct ox_str file, file_fault, url;
+    bool is_read;
     struct ox_buf body;
     ox_step_fn loaded, answered;
     bool canceled;

@@ -27,19 +27,29 @@ static const char *setting_store(const struct ox_properties *line, bool any_key,
     return properties->count > PROPERTIES_MAX ? "there are more than 1,000 properties" : NULL;
 }
 
-static enum ox_err text_parse(const char *text, size_t len, bool any_key, struct ox_kv *properties, struct ox_str *why)
+static bool text_is_ascii(const char *text)
+{
+    while (*text && isascii(*text))
+        text++;
+    return !*text;
+}
+
+static enum ox_err text_parse(const char *text, size_t len, enum ox_encoding encoding, bool any_key,
+                              struct ox_kv *properties, struct ox_str *why)
 {
     OX_CLEANUP(ox_str_fini)
     struct ox_str decoded = {0};
-    ox_properties_decode(&decoded, (const uint8_t *)text, len);
+    ox_str_add(&decoded, text, len);
+    if (!ox_text_decode(&decoded, encoding, why))
+        return OX_E_INVALID;
+    bool is_ambiguous = encoding == OX_LATIN1 && ox_utf8_valid(text, len);
     OX_CLEANUP(ox_properties_fini)
     struct ox_properties line = {.text = ox_str_get(&decoded), .java = true};
-    if (strlen(line.text) != decoded.len) {
-        ox_str_adds(why, "this is not a text file: it contains a zero byte");
-        return OX_E_INVALID;
-    }
     while (ox_properties_next(&line)) {
         const char *wrong = setting_store(&line, any_key, properties);
+        if (!wrong && is_ambiguous && !text_is_ascii(line.literal))
+            wrong = "Kafka's Java tools read this value as ISO 8859-1, and librdkafka's as UTF-8. Use straight quotes "
+                    "and plain spaces, and write other characters outside ASCII as escapes, such as \\u00e9";
         if (wrong) {
             ox_str_addf(why, "line %d: %s", line.number, wrong);
             return OX_E_INVALID;
@@ -50,12 +60,13 @@ static enum ox_err text_parse(const char *text, size_t len, bool any_key, struct
 
 enum ox_err ox_kafka_properties_parse(const char *text, size_t len, struct ox_kv *properties, struct ox_str *why)
 {
-    return text_parse(text, len, false, properties, why);
+    return text_parse(text, len, OX_LATIN1, false, properties, why);
 }
 
-enum ox_err ox_kafka_secrets_parse(const char *text, size_t len, struct ox_kv *secrets, struct ox_str *why)
+enum ox_err ox_kafka_secrets_parse(const char *text, size_t len, enum ox_encoding encoding, struct ox_kv *secrets,
+                                   struct ox_str *why)
 {
-    return text_parse(text, len, true, secrets, why);
+    return text_parse(text, len, encoding, true, secrets, why);
 }
 
 bool ox_kafka_property_is_secret(const char *key)

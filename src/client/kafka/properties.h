@@ -4,13 +4,15 @@
 #define CLIENT_KAFKA_PROPERTIES_H
 
 #include "base/kv.h"
-#include "base/str.h"
+#include "base/text.h"
 
-// Sets the properties of a file in `properties`. The syntax is that of java.util.Properties. Like Kafka, it trims
-// values. It also accepts a byte order mark and UTF-16. Errors: INVALID (`why` names the line).
+// Sets the properties of a file in `properties`. Like Kafka's tools, it reads the syntax of java.util.Properties in
+// ISO 8859-1, and trims values. librdkafka's tools take a file's bytes as they are, so it refuses a value that would be
+// other text in UTF-8. Errors: INVALID (`why` names the line).
 enum ox_err ox_kafka_properties_parse(const char *text, size_t len, struct ox_kv *properties, struct ox_str *why) OX_CHECKED;
 // The same for a file whose keys are never shown. It also accepts the lines that could be the rest of a secret.
-enum ox_err ox_kafka_secrets_parse(const char *text, size_t len, struct ox_kv *secrets, struct ox_str *why) OX_CHECKED;
+enum ox_err ox_kafka_secrets_parse(const char *text, size_t len, enum ox_encoding encoding, struct ox_kv *secrets,
+                                   struct ox_str *why) OX_CHECKED;
 
 // Appends the contents of a file to `contents`.
 typedef enum ox_err (*ox_kafka_read_fn)(void *context, const char *path, struct ox_str *contents);

@@ -42,7 +42,7 @@ static void test_credentials_are_read(void **state)
         {JAAS "\\\r\n    username=\"me\" \\ \r\n\tpassword=\"a b;=#\";  \r\n", "me|a b;=#"},
         {"\xEF\xBB\xBF# note \\\n" JAAS "username = me /* x */ password='it\"s' ;", "me|it\"s"},
         {JAAS "username=\"me\" password=\"a\\\\\\\\b\\\\\"c\";", "me|a\\b\"c"},
-        {SASL "sasl.username : \\u00e9\\ud83d\\ude00\r! note\rsasl.password  old\rsasl.password=é", "é😀|é"},
+        {SASL "sasl.username : \\u00e9\\ud83d\\ude00\r! note\rsasl.password  old\rsasl.password=\\u20ac\r# é", "é😀|€"},
         {SASL "sasl.kerberos.service.name=kafka\nsasl.username=me\nsasl.password=x", "me|x"},
         {JAAS "username=me password=x;\nsasl.kerberos.service.name=kafka", "me|x"},
         {SASL "sasl.username=\xE9\nsasl.password=x\\\\\nacks=all\nssl.truststore.location=unused", "é|x\\"},
@@ -73,6 +73,7 @@ static void test_errors_name_the_cause_but_no_secret(void **state)
         {KRB5 "useKeyTab=true keyTab=\"/k\" principal=\"me\" serviceName=a;\nsasl.kerberos.service.name=b", "differs"},
         {KRB5 "useKeyTab=true keyTab=\"/k\" principal=\"me\" serviceName=\"kafka/h\";", "first component"},
         {KRB5 "useKeyTab=true keyTab=\"file:///k\" principal=\"me\";", "cannot read the keytab /k"},
+        {SASL "sasl.username=me\nsasl.password=hunter2é", "read this value as ISO 8859-1"},
         {"security.protocol=TLS", "not 'TLS'"},
         {"\nssl.truststore.location=C:\\users\\hunter2", "line 2: \\u needs"},
         {"security.protocol=ssl\nssl.truststore.location=old.jks", "keytool -importkeystore -srckeystore 'old.jks'"},
@@ -84,15 +85,6 @@ static void test_errors_name_the_cause_but_no_secret(void **state)
         if (!strstr(outcome, cases[i][1]) || strstr(outcome, "hunter2"))
             fail_msg("case %zu: %s", i, outcome);
     }
-}
-
-static void test_utf16_is_read(void **state)
-{
-    (void)state;
-    OX_CLEANUP(ox_kv_fini)
-    struct ox_kv properties = {0};
-    assert_int_equal(ox_kafka_properties_parse("\xFF\xFEk\0=\0\xAC\x20", 8, &properties, NULL), OX_OK);
-    assert_string_equal(ox_kv_find(&properties, "k"), "€");
 }
 
 static void test_secret_keys(void **state)
@@ -122,7 +114,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_credentials_are_read),
         cmocka_unit_test(test_errors_name_the_cause_but_no_secret),
-        cmocka_unit_test(test_utf16_is_read),
         cmocka_unit_test(test_secret_keys),
         cmocka_unit_test(test_a_new_key_store_replaces_a_separate_key),
     };

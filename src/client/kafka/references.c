@@ -113,6 +113,7 @@ __attribute__((format(printf, 2, 3))) static bool resolver_refuse(struct resolve
     return false;
 }
 
+// Unlike Kafka's tools, its FileConfigProvider reads UTF-8.
 static bool resolver_read_property(struct resolver *r, const char *path, const char *key, struct ox_str *out)
 {
     OX_CLEANUP(ox_str_fini)
@@ -123,7 +124,7 @@ static bool resolver_read_property(struct resolver *r, const char *path, const c
     struct ox_kv pairs = {0};
     if (r->read(r->context, path, &file, &r->why))
         return false;
-    if (ox_kafka_secrets_parse(ox_str_get(&file), file.len, &pairs, &fault))
+    if (ox_kafka_secrets_parse(ox_str_get(&file), file.len, OX_UTF8, &pairs, &fault))
         return resolver_refuse(r, "%s is not a properties file: %s", path, fault.data);
     const char *value = ox_kv_find(&pairs, key);
     if (!value || !*value)
@@ -136,16 +137,15 @@ static bool resolver_read_property(struct resolver *r, const char *path, const c
 static bool resolver_read_file(struct resolver *r, const char *path, bool binary, struct ox_str *out)
 {
     OX_CLEANUP(ox_str_fini)
-    struct ox_str file = {0};
+    struct ox_str file = {0}, fault = {0};
     if (r->read(r->context, path, &file, &r->why))
         return false;
+    if (!binary && !ox_text_decode(&file, OX_UTF8, &fault))
+        return resolver_refuse(r, "cannot read %s: %s", path, fault.data);
     const char *text = ox_str_get(&file);
     size_t len = file.len;
-    bool has_zero = strlen(text) != len;
-    if (has_zero && !binary)
-        return resolver_refuse(r, "%s is not UTF-8 text: it contains a zero byte", path);
-    if (!has_zero) {
-        text += strncmp(text, "\xEF\xBB\xBF", 3) == 0 ? 3 : 0;
+    if (strlen(text) == len) {
+        text += ox_byte_order_mark_len(text);
         text += strspn(text, SPACES);
         for (len = strlen(text); len && strchr(SPACES, text[len - 1]);)
             len--;

@@ -25,6 +25,8 @@ static enum ox_err read_sample(void *context, const char *path, struct ox_str *c
 #define FILE_WITH(path, contents) {path, contents, sizeof(contents) - 1}
         FILE_WITH("/s/p", "\xEF\xBB\xBFuser: me\r\npass = hunter2 \r\nempty=\r\nnested=${file:/s/p:pass}"),
         FILE_WITH("/s/word", "\xEF\xBB\xBFhunter2\r\n"),
+        FILE_WITH("/s/utf8", "pass=é"),
+        FILE_WITH("/s/latin1", "pass=hunter2\xE9"),
         FILE_WITH("/s/empty", "\n"),
         FILE_WITH("/s/store", "0\0\n"),
         FILE_WITH("/s/encoded", "MAAK\n"),
@@ -52,6 +54,7 @@ static void test_references_are_replaced(void **state)
     static const char *const cases[][2] = {
         // the value of the last property
         {PASSWORD "${file:/s/p:pass}", "hunter2"},
+        {PASSWORD "${file:/s/utf8:pass}", "é"},
         {PASSWORD "${directory:/s/:word}", "hunter2"},
         {ALIAS SASL "sasl.jaas.config=M required a=\"${f:/s/p:user}\" b=\"${f:/s/p:pass}\";",
          "M required a=\"me\" b=\"hunter2\";"},
@@ -82,6 +85,7 @@ static void test_errors_name_the_cause_and_no_secret(void **state)
         {PASSWORD "${file:/s/store:pass}", "not a properties file"},
         {PASSWORD "${directory:/s:empty}", "/s/empty is empty"},
         {PASSWORD "${directory:/s:store}", "zero byte"},
+        {PASSWORD "${file:/s/latin1:pass}", "iconv"},
         {PASSWORD "${file:hunter2}", "must have the form"},
         {PASSWORD "${file:/hunter2}", "must have the form"},
         {PASSWORD "${file:/hunter2:", "must have the form"},

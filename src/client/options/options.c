@@ -7,6 +7,9 @@
 #include "base/encoding/properties.h"
 #include "base/mem.h"
 #include "client/client.h"
+#include "io/disk/whole_file.h"
+
+#define FILE_BYTES_MAX (4u << 20)
 
 const struct ox_client_option ox_client_option_table[] = {
     {"--client-conf", "FILE", "read URLs and the options below from Pulsar's client.conf", "clientConf", ""},
@@ -88,12 +91,13 @@ static bool options_read(struct ox_client_options *o, const char *path, struct o
         {"tlsEnableHostnameVerification"},
     };
     OX_CLEANUP(ox_str_fini)
-    struct ox_str text = {0};
-
+    struct ox_str text = {0}, fault = {0};
     OX_CLEANUP(ox_kv_fini)
     struct ox_kv file = {0};
-    if (ox_tls_read_file(path, &text, why) != OX_OK)
+    if (!ox_text_file_read(path, FILE_BYTES_MAX, OX_UTF8, &text, &fault)) {
+        ox_str_addf(why, "cannot read %s: %s", path, fault.data);
         return false;
+    }
     int bad_line = 0;
     for (struct ox_properties line = {.text = ox_str_get(&text)}; ox_properties_next(&line);) {
         if (line.value)
@@ -104,9 +108,7 @@ static bool options_read(struct ox_client_options *o, const char *path, struct o
     size_t found = 0;
     for (size_t i = 0; i < OX_COUNT(groups); i++)
         found += options_inherit(o, &file, groups[i]);
-    if (strlen(ox_str_get(&text)) != text.len)
-        ox_str_addf(why, "%s contains zero bytes, as UTF-16 does; save it as UTF-8", path);
-    else if (bad_line)
+    if (bad_line)
         ox_str_addf(why, "%s: line %d is not KEY=VALUE", path, bad_line);
     else if (!found)
         ox_str_addf(why, "%s has no client.conf setting, such as webServiceUrl", path);

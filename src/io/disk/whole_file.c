@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <string.h>
 
 int ox_whole_file_read(const char *path, size_t bytes_max, struct ox_str *out)
 {
@@ -14,4 +15,12 @@ int ox_whole_file_read(const char *path, size_t bytes_max, struct ox_str *out)
     int error = ferror(file) ? errno : out->len > bytes_max ? EFBIG : 0;
     (void)fclose(file);
     return error;
+}
+
+bool ox_text_file_read(const char *path, size_t bytes_max, enum ox_encoding encoding, struct ox_str *text, struct ox_str *why)
+{
+    int error = ox_whole_file_read(path, bytes_max, text);
+    if (error)
+        ox_str_adds(why, strerror(error));
+    return !error && ox_text_decode(text, encoding, why);
 }

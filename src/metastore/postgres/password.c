@@ -13,22 +13,12 @@
 #include "io/posix/secret.h"
 
 #define PASSWORD_FILE_BYTES_MAX (1u << 20)
-#define PASSWORD_BYTE_ORDER_MARK "\xef\xbb\xbf"
 
-static const char *password_skip_mark(const struct ox_str *contents)
+const char *pg_password_parse(struct pg_password *password, const char *text)
 {
-    const char *text = ox_str_get(contents);
-    size_t len = strlen(PASSWORD_BYTE_ORDER_MARK);
-    return strncmp(text, PASSWORD_BYTE_ORDER_MARK, len) == 0 ? text + len : text;
-}
-
-const char *pg_password_parse(struct pg_password *password, const struct ox_str *contents)
-{
-    if (strlen(ox_str_get(contents)) != contents->len)
-        return "it has a zero byte; save it as UTF-8";
     OX_CLEANUP(ox_free_ptr)
-    char *text = ox_strdup(password_skip_mark(contents));
-    const char *line = ox_properties_strip(text, "\r\n");
+    char *copy = ox_strdup(text);
+    const char *line = ox_properties_strip(copy, "\r\n");
     if (!*line)
         return "it is empty";
     if (strpbrk(line, "\r\n"))
@@ -40,9 +30,9 @@ const char *pg_password_parse(struct pg_password *password, const struct ox_str 
 static struct pg_failure password_read_value(struct pg_password *password, const char *path)
 {
     OX_CLEANUP(ox_str_fini)
-    struct ox_str contents = {0};
-    int error = ox_whole_file_read(path, PASSWORD_FILE_BYTES_MAX, &contents);
-    const char *fault = error ? strerror(error) : pg_password_parse(password, &contents);
+    struct ox_str text = {0}, why = {0};
+    bool is_read = ox_text_file_read(path, PASSWORD_FILE_BYTES_MAX, OX_UTF8, &text, &why);
+    const char *fault = is_read ? pg_password_parse(password, ox_str_get(&text)) : why.data;
     return fault ? pg_failure_of(OX_E_ACCESS, "cannot use PGPASSWORD_FILE '%s': %s", path, fault) : (struct pg_failure){0};
 }
 
@@ -55,7 +45,7 @@ static void password_copy_passfile(struct pg_password *password, const char *pat
     if (!path || stat(path, &file) != 0 || !S_ISREG(file.st_mode) || (file.st_mode & (S_IWGRP | S_IRWXO)) ||
         ox_whole_file_read(path, PASSWORD_FILE_BYTES_MAX, &contents) != 0)
         return;
-    const char *text = password_skip_mark(&contents);
+    const char *text = ox_str_get(&contents) + ox_byte_order_mark_len(ox_str_get(&contents));
     if (!(file.st_mode & S_IRWXG) && text == contents.data)
         return;
     password->copy_fd = ox_posix_secret_open_copy(text);

@@ -18,7 +18,7 @@ struct pg_password {
 struct pg_failure pg_password_read(struct pg_password *password, const PQconninfoOption *options);
 // Frees the members, and zeroes the struct.
 void pg_password_fini(struct pg_password *password);
-// Sets `value` from a file's contents, without a byte order mark and line ends. Returns NULL, or the fault as static text.
-const char *pg_password_parse(struct pg_password *password, const struct ox_str *contents);
+// Sets `value` from a file's text, without its line ends. Returns NULL, or the fault as static text.
+const char *pg_password_parse(struct pg_password *password, const char *text);
 
 #endif

@@ -24,7 +24,7 @@ static void fuzz_password(const uint8_t *data, size_t size)
     struct ox_str contents = {0};
     struct pg_password password = {0};
     ox_str_add(&contents, data, size);
-    const char *fault = pg_password_parse(&password, &contents);
+    const char *fault = pg_password_parse(&password, ox_str_get(&contents));
     OX_ASSERT(fault || memmem(data, size, password.value, strlen(password.value)));
     pg_password_fini(&password);
     ox_str_fini(&contents);

@@ -10,7 +10,6 @@
 #include "oxbowctl/access/access.h"
 
 #define PASSWORD_BYTES_MAX 32767u
-#define BYTE_ORDER_MARK "\xEF\xBB\xBF"
 
 static void input_read_until(int end, struct ox_str *out)
 {
@@ -76,13 +75,13 @@ static int password_read_source(const struct ctl *ctl, struct ox_str *out)
 int ctl_password_read(const struct ctl *ctl, struct ox_str *out)
 {
     OX_CLEANUP(ox_str_fini)
-    struct ox_str raw = {0};
+    struct ox_str raw = {0}, why = {0};
     int status = password_read_source(ctl, &raw);
     if (status != CTL_DONE)
         return status;
-    if (strlen(ox_str_get(&raw)) != raw.len || !ox_utf8_valid(ox_str_get(&raw), raw.len))
-        return ctl_fail("the password is not UTF-8 text; save it in that encoding");
-    const char *line = ox_skip_prefix(ox_str_get(&raw), BYTE_ORDER_MARK);
+    if (!ox_text_decode(&raw, OX_UTF8, &why))
+        return ctl_fail("cannot read the password: %s", why.data);
+    const char *line = ox_str_get(&raw);
     size_t len = strcspn(line, "\r\n");
     if (line[len + strspn(line + len, " \t\r\n")])
         return ctl_fail("the password has more than one line");

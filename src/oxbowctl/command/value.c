@@ -14,7 +14,6 @@
 
 #define MIB (INT64_C(1) << 20)
 #define FILE_BYTES_MAX (64U << 20)
-#define BYTE_ORDER_MARK "\xef\xbb\xbf"
 
 static json_t *value_text(const char *text, char **ret_wants)
 {
@@ -177,20 +176,17 @@ static json_t *value_json(const char *text, char **ret_wants)
 static json_t *value_file(const char *path, char **ret_wants)
 {
     OX_CLEANUP(ox_str_fini)
-    struct ox_str text = {0};
-    int failure = ox_whole_file_read(path, FILE_BYTES_MAX, &text);
-    if (failure) {
-        *ret_wants = ox_asprintf("a file with JSON (unable to open %s: %s)", path, strerror(failure));
+    struct ox_str text = {0}, why = {0};
+    if (!ox_text_file_read(path, FILE_BYTES_MAX, OX_UTF8, &text, &why)) {
+        *ret_wants = ox_asprintf("a file with JSON (cannot read %s: %s)", path, why.data);
         return NULL;
     }
-    if (strlen(ox_str_get(&text)) != text.len)
-        return value_wants(ret_wants, "a file with JSON in UTF-8 (this one contains zero bytes, as UTF-16 does)");
     if (text.len)
         ox_json_blank_comments(text.data);
     json_error_t error;
-    json_t *value = json_loads(ox_skip_prefix(ox_str_get(&text), BYTE_ORDER_MARK), JSON_DECODE_ANY | JSON_ALLOW_NUL, &error);
+    json_t *value = json_loads(ox_str_get(&text), JSON_DECODE_ANY | JSON_ALLOW_NUL, &error);
     if (!value)
-        *ret_wants = ox_asprintf("a file with JSON in UTF-8 (line %d: %s)", error.line, error.text);
+        *ret_wants = ox_asprintf("a file with JSON (line %d: %s)", error.line, error.text);
     return value;
 }
 

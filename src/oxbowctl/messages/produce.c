@@ -282,13 +282,14 @@ static void produce_was_read(struct ox_op *op)
 static void produce_windows_text(struct produce *p, const char **line, size_t *len)
 {
     bool first = p->lines++ == 0;
-    size_t bom = first && strncmp(*line, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+    size_t bom = first ? ox_byte_order_mark_len(*line) : 0;
     size_t cr = *len > bom && (*line)[*len - 1] == '\r';
-    if (first && (strncmp(*line, "\xff\xfe", 2) == 0 || strncmp(*line, "\xfe\xff", 2) == 0)) {
-        ctl_warn("standard input looks like UTF-16%s; 'iconv -f UTF-16 -t UTF-8' converts it",
-                 ctl_input_is_json(p->records) ? "" : " and is sent as it is");
+    if (first && memchr(*line, 0, *len)) {
+        ctl_warn("standard input has zero bytes, as UTF-16 does%s; 'iconv -f UTF-16 -t UTF-8' converts that",
+                 ctl_input_is_json(p->records) ? "" : ", and is sent as it is");
         p->warned = true;
-    } else if (p->crlf) {
+    }
+    if (p->crlf) {
         *line += bom;
         *len -= bom + cr;
     } else if ((bom || cr) && !p->warned) {

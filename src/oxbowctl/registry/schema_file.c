@@ -2,7 +2,6 @@
 #include <string.h>
 
 #include "base/encoding/json_comments.h"
-#include "base/encoding/properties.h"
 #include "base/mem.h"
 #include "base/text.h"
 #include "io/disk/whole_file.h"
@@ -14,16 +13,9 @@
 static int file_read(const char *path, struct ox_str *text)
 {
     OX_CLEANUP(ox_str_fini)
-    struct ox_str raw = {0}, decoded = {0};
-    int failure = ox_whole_file_read(strcmp(path, "-") == 0 ? "/dev/stdin" : path, FILE_BYTES_MAX, &raw);
-    if (failure)
-        return ctl_fail("cannot read %s: %s", path, strerror(failure));
-    const char *bytes = ox_str_get(&raw);
-    bool is_unicode =
-        ox_starts_with(bytes, "\xFF\xFE") || ox_starts_with(bytes, "\xFE\xFF") || ox_utf8_valid(bytes, raw.len);
-    ox_properties_decode(&decoded, (const uint8_t *)bytes, raw.len);
-    if (!is_unicode || strlen(ox_str_get(&decoded)) != decoded.len || !ox_utf8_valid(ox_str_get(&decoded), decoded.len))
-        return ctl_fail("%s is neither UTF-8 nor UTF-16 with a byte order mark; save it as UTF-8", path);
+    struct ox_str decoded = {0}, why = {0};
+    if (!ox_text_file_read(strcmp(path, "-") == 0 ? "/dev/stdin" : path, FILE_BYTES_MAX, OX_UTF8, &decoded, &why))
+        return ctl_fail("cannot read %s: %s", path, why.data);
     for (const char *at = ox_str_get(&decoded); *at; at++)
         if (!ox_starts_with(at, "\r\n"))
             ox_str_add(text, *at == '\r' ? "\n" : at, 1);

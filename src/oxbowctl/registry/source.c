@@ -25,7 +25,7 @@ static int source_read_properties(struct import_source *s, const struct ctl *ctl
     struct ox_str text = {0}, why = {0};
     const char *path = ctl_text(ctl, "--config-file");
     int failure = path ? ox_whole_file_read(path, SOURCE_FILE_BYTES_MAX, &text) : 0;
-    if (failure || (path && ox_kafka_secrets_parse(ox_str_get(&text), text.len, &s->properties, &why) != OX_OK))
+    if (failure || (path && ox_kafka_secrets_parse(ox_str_get(&text), text.len, OX_LATIN1, &s->properties, &why) != OX_OK))
         return ctl_fail("cannot read the file that --config-file names: %s", failure ? strerror(failure) : why.data);
     OX_JSON_EACH(ctl_value(ctl, "--config"), item) {
         const char *pair = ox_skip_prefix(json_string_value(item), PREFIX), *equals = strchr(pair, '=');

@@ -4,10 +4,10 @@
 #include "base/encoding/base64.h"
 #include "base/encoding/properties.h"
 #include "base/mem.h"
+#include "base/text.h"
 #include "oxbowctl/user_files/user_files_int.h"
 #include "wire/sasl/scram.h"
 
-#define BYTE_ORDER_MARK "\xEF\xBB\xBF"
 #define NO_FORMAT                                                                                                  \
     "this is neither the output of kafka-dump-log, kafka-configs or zookeeper-shell, nor a JAAS file. A CSV file " \
     "needs "                                                                                                       \
@@ -80,7 +80,7 @@ json_t *files_credential(struct ctl_user_files *f, int mechanism, json_int_t ite
     return NULL;
 }
 
-// The codes from U+0080 to U+009F are what Windows' quotes and its euro sign become if they are read as Latin-1.
+// The codes from U+0080 to U+009F are what Windows' quotes and its euro sign become if converted as Latin-1.
 static bool text_has_controls(const char *text)
 {
     for (const uint8_t *at = (const uint8_t *)text; *at; at++)
@@ -145,19 +145,10 @@ bool files_add_credential(struct ctl_user_files *f, const char *name, json_t *cr
 
 // ---- files
 
-// A dump can have a gigabyte, so UTF-8 is not copied.
-static void contents_decode(struct ctl_user_files *f, struct ox_str *contents)
+static void contents_unify_line_ends(struct ox_str *contents)
 {
-    if (!ox_utf8_valid(ox_str_get(contents), contents->len)) {
-        struct ox_str decoded = {0};
-        if ((uint8_t)contents->data[0] < 0xFE)
-            files_warn(f, "the file is not UTF-8, and was read as Latin-1");
-        ox_properties_decode(&decoded, (const uint8_t *)contents->data, contents->len);
-        ox_str_fini(contents);
-        *contents = decoded;
-    }
-    size_t kept = 0, mark = strlen(BYTE_ORDER_MARK);
-    for (size_t i = strncmp(ox_str_get(contents), BYTE_ORDER_MARK, mark) == 0 ? mark : 0; i < contents->len; i++) {
+    size_t kept = 0;
+    for (size_t i = 0; i < contents->len; i++) {
         if (contents->data[i] != '\r')
             contents->data[kept++] = contents->data[i];
         else if (contents->data[i + 1] != '\n')
@@ -176,13 +167,17 @@ bool ctl_user_files_add(struct ctl_user_files *f, const char *path, struct ox_st
 {
     f->path = path;
     f->line = 0;
-    contents_decode(f, contents);
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str why = {0};
+    if (!ox_text_decode(contents, OX_UTF8, &why)) {
+        ox_str_adds(&why, ". Save a spreadsheet as CSV in UTF-8, and print Kafka's binary metadata with "
+                          "kafka-dump-log --cluster-metadata-decoder");
+        return file_refuse(f, why.data);
+    }
+    contents_unify_line_ends(contents);
     char *text = contents->data;
     if (!contents->len)
         return file_refuse(f, "the file is empty");
-    if (strlen(text) != contents->len)
-        return file_refuse(f, "this is not text. Save a spreadsheet as CSV, and print Kafka's metadata with "
-                              "kafka-dump-log --cluster-metadata-decoder");
     if (csv_has_header(text))
         return csv_read(f, text);
     if (strstr(text, "baseOffset: ") || strstr(text, " payload: "))

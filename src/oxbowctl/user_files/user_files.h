@@ -21,7 +21,7 @@ struct ctl_user_files {
 void ctl_user_files_init(struct ctl_user_files *f);
 // Frees it.
 void ctl_user_files_fini(struct ctl_user_files *f);
-// Reads a file of any of the formats, in UTF-8, UTF-16 or Latin-1. It may change `contents`. `path` is only for messages.
+// Reads a file of any of the formats, in UTF-8. It may change `contents`. `path` is only for messages.
 bool ctl_user_files_add(struct ctl_user_files *f, const char *path, struct ox_str *contents) OX_CHECKED;
 // Completes `users` after the last file. False also if there is no user.
 bool ctl_user_files_finish(struct ctl_user_files *f) OX_CHECKED;

@@ -333,13 +333,9 @@ static int config_load(const struct ctl *ctl, const struct config *config)
         return CTL_DONE;
     const char *path = json_string_value(option);
     OX_CLEANUP(ox_str_fini)
-    struct ox_str bytes = {0};
-    OX_CLEANUP(ox_str_fini)
-    struct ox_str text = {0};
-    int failure = ox_whole_file_read(path, CONFIG_BYTES_MAX, &bytes);
-    if (failure)
-        return ctl_fail("cannot read %s: %s", path, strerror(failure));
-    ox_properties_decode(&text, (const uint8_t *)ox_str_get(&bytes), bytes.len);
+    struct ox_str text = {0}, why = {0};
+    if (!ox_text_file_read(path, CONFIG_BYTES_MAX, OX_LATIN1, &text, &why))
+        return ctl_fail("cannot read %s: %s", path, why.data);
     json_auto_t *settings = json_object();
     for (struct ox_properties p = {.text = ox_str_get(&text)}; ox_properties_next(&p);)
         if (p.value && config_sends(config, p.key))

@@ -163,15 +163,10 @@ enum ox_err ox_config_parse(struct ox_config *c, const char *name, const char *t
 
 enum ox_err ox_config_load(struct ox_config *c, const char *path, struct ox_config_trouble *t)
 {
-    struct ox_str text = {0};
-    int error = ox_whole_file_read(path, FILE_BYTES_MAX, &text);
-    enum ox_err err = error ? ox_err_from_errno(error) : OX_E_INVALID;
-    if (error)
-        ox_config_complain(&t->errors, "cannot read %s: %s", path, strerror(error));
-    else if (strlen(ox_str_get(&text)) != text.len)
-        ox_config_complain(&t->errors, "%s: the file contains zero bytes, as UTF-16 does; save it as UTF-8", path);
-    else
-        err = ox_config_parse(c, path, ox_str_get(&text), t);
-    ox_str_fini(&text);
-    return err;
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str text = {0}, why = {0};
+    if (ox_text_file_read(path, FILE_BYTES_MAX, OX_UTF8, &text, &why))
+        return ox_config_parse(c, path, ox_str_get(&text), t);
+    ox_config_complain(&t->errors, "cannot read %s: %s", path, why.data);
+    return OX_E_INVALID;
 }

@@ -30,7 +30,8 @@ bool snapshot_key_load(struct snapshot_key *ret, const char *path, struct ox_str
     if (!*path)
         return true;
     int error = ox_whole_file_read(path, SECRET_FILE_BYTES_MAX, &file);
-    const char *first = ox_skip_prefix(ox_str_get(&file), "\xef\xbb\xbf"), *end = ox_str_get(&file) + file.len;
+    const char *first = ox_str_get(&file), *end = first + file.len;
+    first += ox_byte_order_mark_len(first); // the secret may be any bytes, so it is not decoded
     while (first < end && isspace((unsigned char)*first))
         first++;
     while (first < end && isspace((unsigned char)end[-1]))

@@ -97,8 +97,7 @@ enum ox_err format_documents_load(struct format_documents *d, const struct ox_fo
 {
     OX_CLEANUP(ox_free_ptr)
     char *copy = ox_strndup(text->len ? text->text : "", text->len);
-    if (ox_starts_with(copy, "\xef\xbb\xbf")) // a byte order mark
-        memset(copy, ' ', 3);
+    memset(copy, ' ', ox_byte_order_mark_len(copy));
     if (d->is_avro)
         ox_json_blank_comments(copy);
     OX_CLEANUP(ox_str_fini)
