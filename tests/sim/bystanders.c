@@ -4,11 +4,9 @@
 #include "base/encoding/json.h"
 #include "broker/model/setup.h"
 #include "client/client.h"
-#include "client/kafka/client.h"
 #include "io/seq.h"
-#include "wire/records/batch.h"
+#include "kafka_client.h"
 
-#define BROKERS_MAX 5U
 #define TIMEOUT_NS (2 * OX_SEC)
 #define VISIT_PAUSE_NS (3 * OX_SEC)
 #define FETCH_PAUSE_NS (900 * OX_MS) // between two fetches from one broker
@@ -19,7 +17,7 @@
 
 struct bystanders {
     struct bystanders_config config;
-    const char *hosts[BROKERS_MAX];
+    const char *hosts[RIG_BROKERS_MAX];
     size_t host_count;
     bool is_stopping;
     struct visitor {
@@ -34,10 +32,8 @@ struct bystanders {
     } visitor;
     struct fetcher {
         struct ox_seq seq;
-        struct ox_kafka_client *clients[BROKERS_MAX];
-        struct ox_op closes[BROKERS_MAX];
-        struct ox_kafka_call call;
-        size_t host;
+        struct kafka_client kafka;
+        struct ox_op close;
         uint64_t requests;
     } fetcher;
 };
@@ -141,32 +137,27 @@ static struct bystanders *fetcher_owner(struct ox_seq *s)
     return CONTAINER_OF(s, struct bystanders, fetcher.seq);
 }
 
-static void fetcher_call(struct bystanders *b, enum ox_kafka_api_key key, int16_t version, const void *request)
+// Prepares the next request, for which the sequence waits.
+static struct kafka_client *fetcher_bind(struct ox_seq *s)
 {
-    struct fetcher *f = &b->fetcher;
-    if (!f->clients[f->host])
-        f->clients[f->host] = ox_kafka_client_new(ox_sim_net(b->config.node), b->hosts[f->host], 9092, "bystander");
-    f->call.key = key;
-    f->call.version = version;
-    f->call.timeout_ns = TIMEOUT_NS;
-    ox_seq_bind(&f->seq, &f->call.op, "fetcher.call");
-    ox_kafka_call(f->clients[f->host], &f->call, request);
+    struct kafka_client *c = &fetcher_owner(s)->fetcher.kafka;
+    ox_seq_bind(s, &c->call.op, "fetcher.call");
+    return c;
 }
 
 // Partitions stay in their zones without traffic, so long seeds need little of it.
 static ox_step fetcher_pause(struct ox_seq *s)
 {
     struct bystanders *b = fetcher_owner(s);
-    b->fetcher.host = (b->fetcher.host + 1) % b->host_count;
+    b->fetcher.kafka.broker = (b->fetcher.kafka.broker + 1) % b->host_count;
     bool is_busy = b->fetcher.requests++ < BUSY_REQUESTS;
     return OX_SLEEP(s, is_busy ? FETCH_PAUSE_NS / b->host_count : 5 * FETCH_PAUSE_NS, fetcher_fetch);
 }
 
 static ox_step fetcher_create_topic(struct ox_seq *s)
 {
-    struct oxk_create_topics_request_topic topic = {ZONED_TOPIC, ZONED_PARTITIONS, .replication_factor = 1};
-    fetcher_call(fetcher_owner(s), OX_KAFKA_API_CREATE_TOPICS, 7,
-                 &(struct oxk_create_topics_request){&topic, 1, 30000, false});
+    struct oxk_create_topics_request_topic topic = kafka_topic(ZONED_TOPIC, ZONED_PARTITIONS, false);
+    kafka_create(fetcher_bind(s), &topic, 1);
     return OX_WAIT(s, fetcher_pause);
 }
 
@@ -174,25 +165,16 @@ static ox_step fetcher_create_topic(struct ox_seq *s)
 static ox_step fetcher_produce(struct ox_seq *s)
 {
     static const uint8_t value[ZONED_BYTES];
-    struct ox_kbatch header = ox_kbatch_blank(0);
-    struct ox_str plain = {0};
-    ox_krecord_add(&header, &plain,
-                   &(struct ox_krecord){.timestamp = (int64_t)ox_wall_ms(s->loop), .value = {value, sizeof value}});
-    struct ox_buf batch = ox_kbatch_build(&header, ox_span_of_str(&plain));
-    struct oxk_produce_request_partition partitions[ZONED_PARTITIONS];
+    struct kafka_batch batches[ZONED_PARTITIONS];
     for (size_t i = 0; i < ZONED_PARTITIONS; i++)
-        partitions[i] = (struct oxk_produce_request_partition){(int32_t)i, {&batch, 1}};
-    struct oxk_produce_request_topic topic = {
-        .name = ZONED_TOPIC, .partition_data = partitions, .n_partition_data = ZONED_PARTITIONS};
-    fetcher_call(fetcher_owner(s), OX_KAFKA_API_PRODUCE, 11, &(struct oxk_produce_request){NULL, -1, 30000, &topic, 1});
-    ox_buf_unref(&batch);
-    ox_str_fini(&plain);
+        batches[i] = (struct kafka_batch){ZONED_TOPIC, (int32_t)i, .values = {value, sizeof value}};
+    kafka_produce(fetcher_bind(s), NULL, batches, ZONED_PARTITIONS);
     return OX_WAIT(s, fetcher_pause);
 }
 
 static ox_step fetcher_fetched(struct ox_seq *s)
 {
-    const struct oxk_fetch_response *response = fetcher_owner(s)->fetcher.call.response;
+    const struct oxk_fetch_response *response = KAFKA_RESPONSE(&fetcher_owner(s)->fetcher.kafka, fetch);
     for (size_t i = 0; s->err == OX_OK && response->n_responses > 0 && i < response->responses->n_partitions; i++) {
         const struct oxk_fetch_response_partition *p = &response->responses->partitions[i];
         if (p->error_code == OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION)
@@ -206,34 +188,20 @@ static ox_step fetcher_fetched(struct ox_seq *s)
 static ox_step fetcher_close(struct ox_seq *s)
 {
     struct fetcher *f = &fetcher_owner(s)->fetcher;
-    for (size_t i = 0; i < BROKERS_MAX; i++) {
-        if (!f->clients[i])
-            continue;
-        ox_seq_fork(s, &f->closes[i], "fetcher.close");
-        ox_kafka_client_close(f->clients[i], &f->closes[i]);
-    }
-    ox_kafka_call_fini(&f->call);
-    return OX_JOIN(s, ox_seq_end);
+    ox_seq_bind(s, &f->close, "fetcher.close");
+    if (kafka_disconnect(&f->kafka, &f->close))
+        return OX_WAIT(s, fetcher_close);
+    ox_kafka_call_fini(&f->kafka.call);
+    return OX_FINISH(s, OX_OK);
 }
 
 // It reads the same records each time, which is cheaper to simulate than new ones.
 static ox_step fetcher_fetch(struct ox_seq *s)
 {
-    struct bystanders *b = fetcher_owner(s);
-    if (b->is_stopping)
+    if (fetcher_owner(s)->is_stopping)
         return OX_GOTO(s, fetcher_close);
-    struct oxk_fetch_request_partition partitions[ZONED_PARTITIONS];
-    for (size_t i = 0; i < ZONED_PARTITIONS; i++) {
-        partitions[i] = OX_KAFKA_DEFAULTS(oxk_fetch_request_partition);
-        partitions[i].partition = (int32_t)i;
-        partitions[i].partition_max_bytes = 2 * ZONED_BYTES;
-    }
-    struct oxk_fetch_request_topic topic = {.topic = ZONED_TOPIC, .partitions = partitions, .n_partitions = ZONED_PARTITIONS};
-    struct oxk_fetch_request request = OX_KAFKA_DEFAULTS(oxk_fetch_request);
-    request.topics = &topic;
-    request.n_topics = 1;
-    request.rack_id = "a";
-    fetcher_call(b, OX_KAFKA_API_FETCH, 12, &request);
+    kafka_fetch(fetcher_bind(s), &(struct kafka_reader){ZONED_TOPIC, .bytes_max = 2 * ZONED_BYTES,
+                                                        .followers = ZONED_PARTITIONS - 1, .rack = "a"});
     return OX_WAIT(s, fetcher_fetched);
 }
 
@@ -243,6 +211,8 @@ struct bystanders *bystanders_new(struct bystanders_config config)
 {
     struct bystanders *b = ox_malloc(sizeof *b);
     b->config = config;
+    b->fetcher.kafka = (struct kafka_client){
+        .timeout_ns = TIMEOUT_NS, .call.client_id = "bystander", .node = config.node, .hosts = b->hosts};
     return b;
 }
 
@@ -258,7 +228,7 @@ void bystanders_add_broker(struct bystanders *b, const struct ox_sim_node *broke
     for (size_t i = 0; i < b->host_count; i++)
         if (b->hosts[i] == ox_sim_node_name(broker))
             return;
-    OX_ASSERT(b->host_count < BROKERS_MAX);
+    OX_ASSERT(b->host_count < RIG_BROKERS_MAX);
     b->hosts[b->host_count++] = ox_sim_node_name(broker);
     if (b->host_count == 1 && (b->config.variant & VARIANT_IDLE_DELETION))
         ox_seq_start(&b->visitor.seq, loop, "visitor", visitor_create_namespace, bystander_ended);

@@ -1,6 +1,6 @@
 # Several whole brokers in the simulator. Each NAME_test.c becomes the program test_sim_cluster_NAME.
 add_library(sim_cluster STATIC rig.c requests.c traffic.c records.c chaos.c snapshot.c stored_snapshots.c
-    ../variant.c ../bystanders.c ${CMAKE_SOURCE_DIR}/src/ledger/store/table_memory.c)
+    ../variant.c ../bystanders.c ../kafka_client.c ${CMAKE_SOURCE_DIR}/src/ledger/store/table_memory.c)
 target_link_libraries(sim_cluster PUBLIC sim_exemption ox_oxbowd ox_client ox_sim ox_sim_bookie ox_sim_bucket ox_pkg_jansson PRIVATE ox_strict)
 file(GLOB scenarios CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *_test.c)
 foreach(source ${scenarios})

@@ -4,10 +4,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "../kafka_client.h"
 #include "base/encoding/crc32c.h"
 #include "base/encoding/json.h"
 #include "client/http/call.h"
-#include "client/kafka/client.h"
 #include "io/age.h"
 #include "scenario.h"
 
@@ -46,39 +46,34 @@ struct change {
 
 struct call {
     struct ox_http_call http;
-    struct ox_kafka_call kafka;
-    struct ox_kafka_client *client;
+    struct kafka_client kafka;
     struct ox_op *op;
 };
 
-static void call_kafka(struct rig *r, struct call *c, const char *host, const char *api)
+static void call_kafka(struct rig *r, struct call *c, const char *api)
 {
     static const char *names[] = {"probe"};
     struct oxk_create_topics_request_config configs[] = {{"cleanup.policy", "compact"}, {"retention.ms", "-1"}};
     struct oxk_create_topics_request_topic topic = {"probe", 3, .replication_factor = 1, .configs = configs, .n_configs = 2};
     struct oxk_create_partitions_request_topic grown = {.name = "probe", .count = 50};
-    c->client = ox_kafka_client_new(ox_sim_net(r->outside), host, 9092, "test");
-    c->op = &c->kafka.op;
-    ox_op_init(c->op, ox_sim_loop(r->outside), ox_sim_done, "test");
-    c->kafka.version = 3;
-    if (strcmp(api, "DeleteTopics") == 0) {
-        c->kafka.key = OX_KAFKA_API_DELETE_TOPICS;
-        ox_kafka_call(c->client, &c->kafka, &(struct oxk_delete_topics_request){NULL, 0, names, 1, 30000});
-    } else if (strcmp(api, "CreateTopics") == 0) {
-        c->kafka.key = OX_KAFKA_API_CREATE_TOPICS;
-        ox_kafka_call(c->client, &c->kafka, &(struct oxk_create_topics_request){&topic, 1, 30000, false});
-    } else {
-        c->kafka.key = OX_KAFKA_API_CREATE_PARTITIONS;
-        ox_kafka_call(c->client, &c->kafka, &(struct oxk_create_partitions_request){&grown, 1, 30000, false});
-    }
+    kafka_open(&c->kafka, r, 30 * OX_SEC);
+    c->op = &c->kafka.call.op;
+    if (strcmp(api, "DeleteTopics") == 0)
+        kafka_send(&c->kafka, OX_KAFKA_API_DELETE_TOPICS, 3,
+                   &(struct oxk_delete_topics_request){NULL, 0, names, 1, KAFKA_TIMEOUT_MS});
+    else if (strcmp(api, "CreateTopics") == 0)
+        kafka_create(&c->kafka, &topic, 1);
+    else
+        kafka_send(&c->kafka, OX_KAFKA_API_CREATE_PARTITIONS, 3,
+                   &(struct oxk_create_partitions_request){&grown, 1, KAFKA_TIMEOUT_MS, false});
 }
 
 static void call_start(struct rig *r, struct call *c, struct request q)
 {
     const struct rig_broker *b = &r->brokers[!rig_serving(&r->brokers[0])];
-    *c = (struct call){.op = &c->http.op};
+    *c = (struct call){.op = &c->http.op, .kafka.broker = (size_t)(b - r->brokers)};
     if (strcmp(q.method, "KAFKA") == 0) {
-        call_kafka(r, c, ox_sim_node_name(b->node), q.path);
+        call_kafka(r, c, q.path);
         return;
     }
     OX_CLEANUP(ox_free_ptr)
@@ -87,30 +82,16 @@ static void call_start(struct rig *r, struct call *c, struct request q)
     ox_http_call(ox_sim_net(r->outside), &c->http, q.method, url, q.body);
 }
 
-static int16_t call_kafka_error(const struct ox_kafka_call *call)
-{
-    if (call->key == OX_KAFKA_API_DELETE_TOPICS)
-        return ((const struct oxk_delete_topics_response *)call->response)->responses->error_code;
-    if (call->key == OX_KAFKA_API_CREATE_TOPICS)
-        return ((const struct oxk_create_topics_response *)call->response)->topics->error_code;
-    return ((const struct oxk_create_partitions_response *)call->response)->results->error_code;
-}
-
 // True if it has succeeded. `ret` may be NULL.
 static bool call_finish(struct rig *r, struct call *c, json_t **ret)
 {
-    bool ok = rig_wait(r, c->op) == OX_OK && (c->client ? !call_kafka_error(&c->kafka) : c->http.status / 100 == 2);
+    bool ok = rig_wait(r, c->op) == OX_OK && (c->kafka.rig ? !kafka_error(&c->kafka) : c->http.status / 100 == 2);
     if (r->verbose)
         print_error("<<< %u %s\n", c->http.status, ox_str_get(&c->http.body));
     if (ret)
         *ret = ok ? json_loads(ox_str_get(&c->http.body), JSON_DECODE_ANY, NULL) : NULL;
     ox_http_call_fini(&c->http);
-    ox_kafka_call_fini(&c->kafka);
-    if (c->client) {
-        ox_op_init(c->op, ox_sim_loop(r->outside), ox_sim_done, "test");
-        ox_kafka_client_close(c->client, c->op);
-        rig_wait(r, c->op);
-    }
+    kafka_close(&c->kafka);
     return ok;
 }
 

@@ -2,23 +2,20 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "../kafka_client.h"
 #include "broker/maintenance/preload.h"
 #include "client/http/call.h"
-#include "client/kafka/client.h"
 #include "scenario.h"
 #include "sim/sim_net.h"
-#include "wire/records/batch.h"
 
-#define NO_ANSWER (-100)
-#define LATEST (-1)
-#define EARLIEST (-2)
+#define TIMEOUT_NS (5 * OX_SEC)
 #define GROUP_SESSION_MS 10000
 
 // A scenario with the Kafka topic "log", and one request at a time.
 struct world {
     struct scenario *s;
     struct rig *rig;
-    struct ox_kafka_call call;
+    struct kafka_client kafka;
     int64_t acknowledged; // the end of the records that a broker has acknowledged
     char *member;         // of the group "g"
 };
@@ -29,41 +26,29 @@ static struct ox_op *world_op(struct world *w, struct ox_op *op)
     return op;
 }
 
-// The response, or NULL.
-static const void *ask(struct world *w, const struct rig_broker *b, enum ox_kafka_api_key key, int16_t version,
-                       const void *request)
+static struct kafka_client *client_at(struct world *w, const struct rig_broker *b, uint64_t timeout_ns)
 {
-    struct ox_kafka_client *client =
-        ox_kafka_client_new(ox_sim_net(w->rig->outside), ox_sim_node_name(b->node), 9092, "sim");
-    struct ox_op close;
-    w->call.key = key;
-    w->call.version = version;
-    w->call.timeout_ns = key == OX_KAFKA_API_PRODUCE ? 2 * OX_SEC : 5 * OX_SEC;
-    world_op(w, &w->call.op);
-    ox_kafka_call(client, &w->call, request);
-    enum ox_err err = rig_wait(w->rig, &w->call.op);
+    w->kafka.broker = (size_t)(b - w->rig->brokers);
+    w->kafka.timeout_ns = timeout_ns;
+    return &w->kafka;
+}
+
+// Waits for the request, and returns its error. Each request has a connection of its own.
+static int client_finish(struct world *w)
+{
+    int error = kafka_wait(&w->kafka);
     scenario_check(w->s);
-    ox_kafka_client_close(client, world_op(w, &close));
-    rig_wait(w->rig, &close);
-    return err ? NULL : w->call.response;
+    kafka_disconnect_all(&w->kafka);
+    return error;
 }
 
 static int produce(struct world *w, const struct rig_broker *b)
 {
-    struct ox_kbatch header = ox_kbatch_blank(0);
-    OX_CLEANUP(ox_str_fini)
-    struct ox_str plain = {0};
-    ox_krecord_add(&header, &plain, &(struct ox_krecord){.timestamp = (int64_t)ox_wall_ms(ox_sim_loop(w->rig->outside))});
-    OX_CLEANUP(ox_buf_unref)
-    struct ox_buf batch = ox_kbatch_build(&header, ox_span_of_str(&plain));
-    struct oxk_produce_request_partition partition = {0, {&batch, 1}};
-    struct oxk_produce_request_topic topic = {.name = "log", .partition_data = &partition, .n_partition_data = 1};
-    const struct oxk_produce_response *r =
-        ask(w, b, OX_KAFKA_API_PRODUCE, 11, &(struct oxk_produce_request){NULL, -1, 30000, &topic, 1});
-    int error = r ? r->responses->partition_responses->error_code : NO_ANSWER;
+    kafka_produce(client_at(w, b, 2 * OX_SEC), NULL, &(struct kafka_batch){.topic = "log"}, 1);
+    int error = client_finish(w);
     if (!error) {
-        assert_true(r->responses->partition_responses->base_offset >= w->acknowledged);
-        w->acknowledged = r->responses->partition_responses->base_offset + 1;
+        assert_true(kafka_offset(&w->kafka) >= w->acknowledged);
+        w->acknowledged = kafka_offset(&w->kafka) + 1;
     }
     return error;
 }
@@ -71,31 +56,20 @@ static int produce(struct world *w, const struct rig_broker *b)
 // No answer may reset a consumer at an acknowledged offset, or tell it that it has reached the end too early.
 static int fetch(struct world *w, const struct rig_broker *b, const char *name, int64_t offset)
 {
-    struct oxk_fetch_request_partition position = OX_KAFKA_DEFAULTS(oxk_fetch_request_partition);
-    struct oxk_fetch_request request = OX_KAFKA_DEFAULTS(oxk_fetch_request);
-    position.fetch_offset = offset;
-    position.partition_max_bytes = 1 << 20;
-    request.topics = &(struct oxk_fetch_request_topic){.topic = name, .partitions = &position, .n_partitions = 1};
-    request.n_topics = 1;
-    const struct oxk_fetch_response *r = ask(w, b, OX_KAFKA_API_FETCH, 12, &request);
-    if (!r)
-        return NO_ANSWER;
-    const struct oxk_fetch_response_partition *p = r->responses->partitions;
-    assert_int_not_equal(p->error_code, OX_KAFKA_OFFSET_OUT_OF_RANGE);
-    assert_true(p->error_code || offset == w->acknowledged || (p->records.parts && p->records.parts->len > 0));
-    return p->error_code;
+    struct kafka_reader reader = {name, .offset = offset};
+    kafka_fetch(client_at(w, b, TIMEOUT_NS), &reader);
+    int error = client_finish(w);
+    assert_int_not_equal(error, OX_KAFKA_OFFSET_OUT_OF_RANGE);
+    assert_true(error || offset == w->acknowledged || kafka_next_batch(&w->kafka, &reader));
+    return error;
 }
 
 // An end offset covers all that was acknowledged.
 static int list_offset(struct world *w, const struct rig_broker *b, int64_t which)
 {
-    struct oxk_list_offsets_request_partition partition = {.current_leader_epoch = -1, .timestamp = which};
-    struct oxk_list_offsets_request_topic topic = {"log", &partition, 1};
-    const struct oxk_list_offsets_response *r =
-        ask(w, b, OX_KAFKA_API_LIST_OFFSETS, 7,
-            &(struct oxk_list_offsets_request){.replica_id = -1, .topics = &topic, .n_topics = 1});
-    int error = r ? r->topics->partitions->error_code : NO_ANSWER;
-    assert_true(error || which != LATEST || r->topics->partitions->offset >= w->acknowledged);
+    kafka_list_offset(client_at(w, b, TIMEOUT_NS), "log", which);
+    int error = client_finish(w);
+    assert_true(error || which != KAFKA_LATEST || kafka_offset(&w->kafka) >= w->acknowledged);
     return error;
 }
 
@@ -103,19 +77,16 @@ static int epoch_end(struct world *w, const struct rig_broker *b)
 {
     struct oxk_offset_for_leader_epoch_request_partition partition = {.current_leader_epoch = -1};
     struct oxk_offset_for_leader_epoch_request_topic topic = {"log", &partition, 1};
-    const struct oxk_offset_for_leader_epoch_response *r =
-        ask(w, b, OX_KAFKA_API_OFFSET_FOR_LEADER_EPOCH, 4, &(struct oxk_offset_for_leader_epoch_request){-1, &topic, 1});
-    return r ? r->topics->partitions->error_code : NO_ANSWER;
+    kafka_send(client_at(w, b, TIMEOUT_NS), OX_KAFKA_API_OFFSET_FOR_LEADER_EPOCH, 4,
+               &(struct oxk_offset_for_leader_epoch_request){-1, &topic, 1});
+    return client_finish(w);
 }
 
 static int describe(struct world *w, const struct rig_broker *b, const char *name)
 {
-    struct oxk_metadata_request_topic topic = {.name = name};
-    const struct oxk_metadata_response *r =
-        ask(w, b, OX_KAFKA_API_METADATA, 9, &(struct oxk_metadata_request){.topics = &topic, .n_topics = 1});
-    if (!r)
-        return NO_ANSWER;
-    return r->topics->error_code ? r->topics->error_code : r->topics->partitions->error_code;
+    kafka_describe(client_at(w, b, TIMEOUT_NS), 9, name, false);
+    int error = client_finish(w);
+    return error ? error : KAFKA_RESPONSE(&w->kafka, metadata)->topics->partitions->error_code;
 }
 
 static unsigned http_status(struct world *w, const struct rig_broker *b, const char *path)
@@ -132,6 +103,11 @@ static unsigned http_status(struct world *w, const struct rig_broker *b, const c
 
 // ---- the group, whose coordinator is the source
 
+static struct kafka_client *group_client(struct world *w)
+{
+    return client_at(w, w->s->source, TIMEOUT_NS);
+}
+
 static void group_join(struct world *w)
 {
     struct oxk_join_group_request_protocol protocol = {"any", ox_buf_static("m", 1)};
@@ -141,37 +117,30 @@ static void group_join(struct world *w)
                                           .protocol_type = "test",
                                           .protocols = &protocol,
                                           .n_protocols = 1};
-    const struct oxk_join_group_response *joined = ask(w, w->s->source, OX_KAFKA_API_JOIN_GROUP, 3, &join);
-    assert_true(joined && !joined->error_code);
-    w->member = ox_strdup(joined->member_id);
-    const struct oxk_sync_group_response *synced =
-        ask(w, w->s->source, OX_KAFKA_API_SYNC_GROUP, 2,
-            &(struct oxk_sync_group_request){.group_id = "g", .generation_id = 1, .member_id = w->member});
-    assert_true(synced && !synced->error_code);
+    kafka_send(group_client(w), OX_KAFKA_API_JOIN_GROUP, 3, &join);
+    assert_int_equal(client_finish(w), 0);
+    w->member = ox_strdup(KAFKA_RESPONSE(&w->kafka, join_group)->member_id);
+    kafka_send(group_client(w), OX_KAFKA_API_SYNC_GROUP, 2,
+               &(struct oxk_sync_group_request){.group_id = "g", .generation_id = 1, .member_id = w->member});
+    assert_int_equal(client_finish(w), 0);
 }
 
 static int group_heartbeat(struct world *w)
 {
-    const struct oxk_heartbeat_response *r =
-        ask(w, w->s->source, OX_KAFKA_API_HEARTBEAT, 2, &(struct oxk_heartbeat_request){"g", 1, w->member, NULL});
-    return r ? r->error_code : NO_ANSWER;
+    kafka_send(group_client(w), OX_KAFKA_API_HEARTBEAT, 2, &(struct oxk_heartbeat_request){"g", 1, w->member, NULL});
+    return client_finish(w);
 }
 
 static int group_commit(struct world *w)
 {
-    struct oxk_offset_commit_request_partition partition = {.committed_offset = w->acknowledged};
-    struct oxk_offset_commit_request_topic topic = {.name = "log", .partitions = &partition, .n_partitions = 1};
-    struct oxk_offset_commit_request commit = {
-        .group_id = "g", .generation_id_or_member_epoch = 1, .member_id = w->member, .topics = &topic, .n_topics = 1};
-    const struct oxk_offset_commit_response *r = ask(w, w->s->source, OX_KAFKA_API_OFFSET_COMMIT, 7, &commit);
-    return r ? r->topics->partitions->error_code : NO_ANSWER;
+    kafka_commit_offset(group_client(w), (struct kafka_offset){"g", "log", .offset = w->acknowledged}, 1, w->member);
+    return client_finish(w);
 }
 
 static int group_offsets(struct world *w)
 {
-    const struct oxk_offset_fetch_response *r =
-        ask(w, w->s->source, OX_KAFKA_API_OFFSET_FETCH, 5, &(struct oxk_offset_fetch_request){.group_id = "g"});
-    return r ? r->error_code : NO_ANSWER;
+    kafka_send(group_client(w), OX_KAFKA_API_OFFSET_FETCH, 5, &(struct oxk_offset_fetch_request){.group_id = "g"});
+    return client_finish(w);
 }
 
 // ---- a Pulsar reader
@@ -217,10 +186,9 @@ static enum ox_err read_with_pulsar(struct world *w, int64_t count)
 
 static void create_topic(struct world *w, const char *name)
 {
-    struct oxk_create_topics_request_topic topic = {name, 1, .replication_factor = 1};
-    const struct oxk_create_topics_response *r =
-        ask(w, w->s->entry, OX_KAFKA_API_CREATE_TOPICS, 7, &(struct oxk_create_topics_request){&topic, 1, 30000, false});
-    assert_true(r && !r->topics->error_code);
+    struct oxk_create_topics_request_topic topic = kafka_topic(name, 1, false);
+    kafka_create(client_at(w, w->s->entry, TIMEOUT_NS), &topic, 1);
+    assert_int_equal(client_finish(w), 0);
 }
 
 // The state of a test is the URL of its storage, or NULL for BookKeeper.
@@ -240,6 +208,7 @@ static struct world world_begin(void **state)
     rig_set(w.rig, "metadataStoreOutageReadSeconds", "90");
     scenario_start(s, 2);
     s->traffic->pace_ns = 100 * OX_MS;
+    kafka_open(&w.kafka, w.rig, TIMEOUT_NS);
     create_topic(&w, "log");
     assert_int_equal(describe(&w, s->source, "log"), 0);
     assert_int_equal(produce(&w, s->source), 0);
@@ -250,7 +219,7 @@ static void world_end(struct world *w)
 {
     ox_sim_net_heal(w->rig->sim);
     rig_cut_all(w->rig, false);
-    ox_kafka_call_fini(&w->call);
+    kafka_close(&w->kafka);
     ox_free(w->member);
     scenario_end(w->s);
 }
@@ -271,7 +240,7 @@ static void isolate(struct rig_broker *b)
 static void expect_turned_away(struct world *w, const struct rig_broker *b)
 {
     assert_int_equal(http_status(w, b, "brokers/ready"), 503);
-    assert_int_equal(describe(w, b, "log"), NO_ANSWER);
+    assert_int_equal(describe(w, b, "log"), OX_KAFKA_NETWORK_EXCEPTION);
     assert_int_equal(b->process->oxbowd.pulsar.sessions.count, 0);
     assert_int_equal(scenario_count_topics(b, OX_TOPIC_OPEN), 0);
 }
@@ -290,7 +259,7 @@ static void test_topics_stay_readable_while_the_store_is_away(void **state)
     assert_int_equal(w.s->traffic->receipts, receipts);
     assert_int_equal(http_status(&w, owner, "brokers/ready"), 200);
     assert_int_equal(describe(&w, owner, "log"), 0);
-    assert_int_equal(list_offset(&w, owner, EARLIEST), 0);
+    assert_int_equal(list_offset(&w, owner, KAFKA_EARLIEST), 0);
     assert_int_equal(fetch(&w, owner, "log", 0), 0);
     assert_int_not_equal(read_with_pulsar(&w, 1), OX_OK);
 
@@ -338,7 +307,7 @@ static void test_a_replaced_owner_gives_no_final_answer(void **state)
     assert_int_equal(fetch(&w, old, "log", 1), OX_KAFKA_NOT_LEADER_OR_FOLLOWER);
     assert_int_equal(fetch(&w, old, "log", 2), OX_KAFKA_NOT_LEADER_OR_FOLLOWER);
     assert_int_equal(fetch(&w, old, "new", 0), OX_KAFKA_NOT_LEADER_OR_FOLLOWER);
-    assert_int_equal(list_offset(&w, old, LATEST), OX_KAFKA_NOT_LEADER_OR_FOLLOWER);
+    assert_int_equal(list_offset(&w, old, KAFKA_LATEST), OX_KAFKA_NOT_LEADER_OR_FOLLOWER);
     assert_int_equal(list_offset(&w, old, INT64_MAX), OX_KAFKA_NOT_LEADER_OR_FOLLOWER);
     assert_int_equal(epoch_end(&w, old), OX_KAFKA_NOT_LEADER_OR_FOLLOWER);
     assert_int_equal(describe(&w, old, "new"), OX_KAFKA_LEADER_NOT_AVAILABLE);
@@ -434,7 +403,7 @@ static void test_no_answer_is_stale_under_random_outages(void **state)
             struct rig_broker *b = &w.rig->brokers[rig_roll(w.rig, w.rig->count)];
             if (rig_owner(w.rig, 0) == b && !b->cut)
                 produce(&w, b);
-            list_offset(&w, b, LATEST);
+            list_offset(&w, b, KAFKA_LATEST);
             int64_t offset = w.acknowledged - rig_roll(w.rig, 4);
             int error = fetch(&w, b, "log", OX_MAX(offset, 0));
             stale_reads += !error && b->process && b->process->expired;

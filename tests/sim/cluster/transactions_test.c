@@ -7,11 +7,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "../kafka_client.h"
 #include "base/bytes.h"
-#include "client/kafka/client.h"
-#include "rig.h"
 #include "sim/sim_net.h"
-#include "wire/records/batch.h"
 
 #define BROKERS 3
 #define PARTITIONS 4
@@ -19,23 +17,17 @@
 #define PRODUCERS 4 // the first and the last share an id and fence each other
 #define TRANSACTIONS_MAX 20000
 #define TIMEOUT_MS 8000
+#define REQUEST_TIMEOUT_NS (3 * OX_SEC)
 
 enum step { INIT, ADD_PARTITIONS, ADD_OFFSETS, PRODUCE, COMMIT_OFFSET = PRODUCE + PARTITIONS, END, STEPS };
 enum fate { NOT_COMMITTED, IN_DOUBT, COMMITTED };
 
-struct caller {
-    struct ox_kafka_client *brokers[BROKERS];
-    struct ox_kafka_call call;
-    size_t routes[STEPS]; // the broker to try for each step
-    int step;
-};
-
 struct producer {
-    struct caller caller;
-    const char *name; // its transactional id and group
-    bool version_2, sent, commit;
-    int64_t id;
-    int16_t epoch;
+    struct kafka_client kafka;
+    struct kafka_producer state; // its transactional id is also its group
+    size_t routes[STEPS];        // the broker to try for each step
+    int step;
+    bool sent, commit;
     int32_t sequence, number;
     uint64_t wake_ns;
 };
@@ -43,7 +35,7 @@ struct producer {
 struct world {
     struct rig *rig;
     struct producer producers[PRODUCERS];
-    struct caller reader;
+    struct kafka_client reader;
     struct ox_ownership_request transfer;
     int32_t count, committed;
     struct {
@@ -55,122 +47,49 @@ struct world {
 
 static const char *const names[IDS] = {"a", "b", "c"};
 
-static void caller_open(struct rig *r, struct caller *c)
-{
-    for (size_t i = 0; i < BROKERS; i++)
-        c->brokers[i] = ox_kafka_client_new(ox_sim_net(r->outside), ox_sim_node_name(r->brokers[i].node), 9092, "sim");
-    ox_op_init(&c->call.op, ox_sim_loop(r->outside), ox_sim_done, "call");
-    c->call.timeout_ns = 3 * OX_SEC;
-}
-
-static void caller_close(struct rig *r, struct caller *c)
-{
-    for (size_t i = 0; i < BROKERS; i++) {
-        struct ox_op op;
-        ox_op_init(&op, ox_sim_loop(r->outside), ox_sim_done, "close");
-        ox_kafka_client_close(c->brokers[i], &op);
-        ox_sim_wait(r->sim, &op);
-    }
-    ox_kafka_call_fini(&c->call);
-}
-
-static void caller_send(struct caller *c, enum ox_kafka_api_key key, int version, const void *request)
-{
-    c->call.key = key;
-    c->call.version = (int16_t)version;
-    ox_kafka_call(c->brokers[c->routes[c->step] % BROKERS], &c->call, request);
-}
-
 // ---- producers
-
-static void producer_send_record(struct producer *p)
-{
-    struct ox_kbatch header = ox_kbatch_blank(0);
-    OX_CLEANUP(ox_str_fini)
-    struct ox_str plain = {0};
-    struct ox_krecord record = {.value = {(const uint8_t *)&p->number, sizeof p->number}};
-    record.timestamp = (int64_t)ox_wall_ms(p->caller.call.op.loop);
-    ox_krecord_add(&header, &plain, &record);
-    header.attributes = OX_KBATCH_TRANSACTIONAL;
-    header.producer_id = p->id;
-    header.producer_epoch = p->epoch;
-    header.base_sequence = p->sequence;
-    struct ox_buf batch = ox_kbatch_build(&header, ox_span_of_str(&plain));
-    struct oxk_produce_request_partition partition = {p->caller.step - PRODUCE, {&batch, 1}};
-    struct oxk_produce_request_topic topic = {.name = "t", .partition_data = &partition, .n_partition_data = 1};
-    caller_send(&p->caller, OX_KAFKA_API_PRODUCE, 11 + p->version_2,
-                &(struct oxk_produce_request){p->name, -1, 30000, &topic, 1});
-    ox_buf_unref(&batch);
-}
 
 static void producer_send(struct producer *p)
 {
-    struct caller *c = &p->caller;
-    struct oxk_add_partitions_to_txn_request_topic all = {"t", (int32_t[PARTITIONS]){0, 1, 2, 3}, PARTITIONS};
-    struct oxk_txn_offset_commit_request_topic offset = {
-        "t", &(struct oxk_txn_offset_commit_request_partition){0, p->number, -1, ""}, 1};
-    if (c->step == INIT)
-        caller_send(c, OX_KAFKA_API_INIT_PRODUCER_ID, 5,
-                    &(struct oxk_init_producer_id_request){p->name, TIMEOUT_MS, p->id, p->epoch, false, false});
-    else if (c->step == ADD_PARTITIONS)
-        caller_send(c, OX_KAFKA_API_ADD_PARTITIONS_TO_TXN, 3,
-                    &(struct oxk_add_partitions_to_txn_request){NULL, 0, p->name, p->id, p->epoch, &all, 1});
-    else if (c->step == ADD_OFFSETS)
-        caller_send(c, OX_KAFKA_API_ADD_OFFSETS_TO_TXN, 4,
-                    &(struct oxk_add_offsets_to_txn_request){p->name, p->id, p->epoch, p->name});
-    else if (c->step == COMMIT_OFFSET)
-        caller_send(c, OX_KAFKA_API_TXN_OFFSET_COMMIT, 4 + p->version_2,
-                    &(struct oxk_txn_offset_commit_request){p->name, p->name, p->id, p->epoch, -1, "", NULL, &offset, 1});
-    else if (c->step == END)
-        caller_send(c, OX_KAFKA_API_END_TXN, 4 + p->version_2,
-                    &(struct oxk_end_txn_request){p->name, p->id, p->epoch, p->commit});
-    else
-        producer_send_record(p);
-}
-
-static int producer_error(const struct caller *c)
-{
-    const void *response = c->call.response;
-    switch (c->call.op.err ? STEPS : c->step) {
-    case STEPS: return OX_KAFKA_NETWORK_EXCEPTION;
-    case INIT: return ((const struct oxk_init_producer_id_response *)response)->error_code;
-    case ADD_PARTITIONS:
-        return ((const struct oxk_add_partitions_to_txn_response *)response)
-            ->results_by_topic_v3_and_below->results_by_partition->partition_error_code;
-    case ADD_OFFSETS: return ((const struct oxk_add_offsets_to_txn_response *)response)->error_code;
+    struct kafka_client *c = &p->kafka;
+    const char *group = p->state.transactional_id;
+    struct kafka_batch batch = {"t", p->step - PRODUCE, p->sequence,
+                                .values = {(const uint8_t *)&p->number, sizeof p->number}};
+    c->broker = p->routes[p->step] % BROKERS;
+    switch (p->step) {
+    case INIT: kafka_init_producer(c, &p->state); break;
+    case ADD_PARTITIONS: kafka_add_partitions(c, &p->state, &batch.topic, 1, PARTITIONS); break;
+    case ADD_OFFSETS: kafka_add_offsets(c, &p->state, group); break;
     case COMMIT_OFFSET:
-        return ((const struct oxk_txn_offset_commit_response *)response)->topics->partitions->error_code;
-    case END: return ((const struct oxk_end_txn_response *)response)->error_code;
-    default: return ((const struct oxk_produce_response *)response)->responses->partition_responses->error_code;
+        kafka_commit_in_transaction(c, &p->state, (struct kafka_offset){group, "t", .offset = p->number});
+        break;
+    case END: kafka_end_transaction(c, &p->state, p->commit); break;
+    default: kafka_produce(c, &p->state, &batch, 1);
     }
 }
 
-static void producer_begin(struct world *w, struct producer *p, int64_t id, int16_t epoch)
+static void producer_begin(struct world *w, struct producer *p)
 {
     OX_ASSERT(w->count < TRANSACTIONS_MAX);
-    p->sequence = id == p->id && epoch == p->epoch ? p->sequence + 1 : 0;
-    p->id = id;
-    p->epoch = epoch;
+    struct kafka_producer before = p->state;
+    kafka_take_id(&p->kafka, &p->state);
+    p->sequence = before.id == p->state.id && before.epoch == p->state.epoch ? p->sequence + 1 : 0;
     p->number = w->count++;
     p->commit = rig_roll(w->rig, 4) > 0;
-    p->caller.step = p->version_2 ? PRODUCE : ADD_PARTITIONS;
-    w->transactions[p->number].name = p->name;
+    p->step = p->state.version_2 ? PRODUCE : ADD_PARTITIONS;
+    w->transactions[p->number].name = p->state.transactional_id;
 }
 
 static void producer_succeed(struct world *w, struct producer *p)
 {
-    const struct oxk_init_producer_id_response *init = p->caller.call.response;
-    const struct oxk_end_txn_response *end = p->caller.call.response;
-    if (p->caller.step == INIT) {
-        producer_begin(w, p, init->producer_id, init->producer_epoch);
-    } else if (p->caller.step == END) {
+    if (p->step == END) {
         w->transactions[p->number].fate = p->commit ? COMMITTED : NOT_COMMITTED;
         w->committed += p->commit;
-        producer_begin(w, p, p->version_2 ? end->producer_id : p->id,
-                       (int16_t)(p->version_2 ? end->producer_epoch : p->epoch));
-    } else if (++p->caller.step == END && p->commit) {
-        w->transactions[p->number].fate = IN_DOUBT;
     }
+    if (p->step == INIT || p->step == END)
+        producer_begin(w, p);
+    else if (++p->step == END && p->commit)
+        w->transactions[p->number].fate = IN_DOUBT;
 }
 
 static void producer_react(struct world *w, struct producer *p, int error)
@@ -183,9 +102,9 @@ static void producer_react(struct world *w, struct producer *p, int error)
         break;
     case OX_KAFKA_PRODUCER_FENCED:
     case OX_KAFKA_INVALID_PRODUCER_EPOCH:
-        if (p->caller.step == INIT)
-            p->id = p->epoch = -1;
-        p->caller.step = INIT;
+        if (p->step == INIT)
+            p->state.id = -1;
+        p->step = INIT;
         p->wake_ns += OX_SEC;
         break;
     case OX_KAFKA_NETWORK_EXCEPTION:
@@ -195,9 +114,8 @@ static void producer_react(struct world *w, struct producer *p, int error)
     case OX_KAFKA_COORDINATOR_LOAD_IN_PROGRESS:
     case OX_KAFKA_CONCURRENT_TRANSACTIONS:
     case OX_KAFKA_NOT_ENOUGH_REPLICAS:
-    case OX_KAFKA_KAFKA_STORAGE_ERROR: p->caller.routes[p->caller.step]++; break;
-    default:
-        rig_violation(w->rig, "step %d of transaction %d: %s", p->caller.step, p->number, ox_kafka_error_name(error));
+    case OX_KAFKA_KAFKA_STORAGE_ERROR: p->routes[p->step]++; break;
+    default: rig_violation(w->rig, "step %d of transaction %d: %s", p->step, p->number, ox_kafka_error_name(error));
     }
 }
 
@@ -205,10 +123,10 @@ static void producers_run(struct world *w, uint64_t ns)
 {
     for (uint64_t end = ox_sim_now(w->rig->sim) + ns; ox_sim_now(w->rig->sim) < end && rig_step(w->rig, UINT64_MAX, "");)
         for (struct producer *p = w->producers; p < w->producers + PRODUCERS; p++) {
-            if (ox_op_pending(&p->caller.call.op) || ox_sim_now(w->rig->sim) < p->wake_ns)
+            if (ox_op_pending(&p->kafka.call.op) || ox_sim_now(w->rig->sim) < p->wake_ns)
                 continue;
             if (p->sent)
-                producer_react(w, p, producer_error(&p->caller));
+                producer_react(w, p, kafka_error(&p->kafka));
             else
                 producer_send(p);
             p->sent = !p->sent;
@@ -239,63 +157,37 @@ static void inject_fault(struct world *w)
 
 // ---- the reader
 
-// Asks the next broker in turn; NULL if the call fails.
-static const void *reader_ask(struct world *w, enum ox_kafka_api_key key, int version, const void *request)
+// Waits for the request, and turns to the next broker. Returns the error.
+static int reader_wait(struct world *w)
 {
-    w->reader.routes[0]++;
-    caller_send(&w->reader, key, version, request);
-    RIG_UNTIL(w->rig, !ox_op_pending(&w->reader.call.op));
+    kafka_wait(&w->reader);
     rig_run(w->rig, 100 * OX_MS);
-    return w->reader.call.response;
-}
-
-// Filters as clients do: an aborted transaction lasts from its first offset to its producer's next marker.
-static int64_t reader_count(struct world *w, const struct oxk_fetch_response_partition *p)
-{
-    struct ox_kbatch b = {0};
-    for (struct ox_span rest = ox_span_of_buf(p->records.parts[0]); rest.len;) {
-        OX_ASSERT(ox_kbatch_parse(rest, &b) == OX_OK);
-        rest = (struct ox_span){b.records.data + b.records.len, rest.len - OX_KBATCH_HEADER_BYTES - b.records.len};
-        bool control = b.attributes & OX_KBATCH_CONTROL, aborted = false;
-        for (size_t i = 0; i < p->n_aborted_transactions; i++) {
-            struct oxk_fetch_response_aborted_transaction *a = &p->aborted_transactions[i];
-            if (a->producer_id == b.producer_id && a->first_offset <= b.base_offset) {
-                aborted = true;
-                a->producer_id = control ? -1 : a->producer_id;
-            }
-        }
-        struct ox_krecord record;
-        if (!control && !aborted && ox_krecord_next(&b, &b.records, &record))
-            w->transactions[ox_get_le32(record.value.data)].seen[p->partition_index]++;
-    }
-    return ox_kbatch_end(&b);
+    kafka_next_broker(&w->reader);
+    return kafka_error(&w->reader);
 }
 
 // True at the end of the log, which no open transaction hides.
-static bool reader_fetch(struct world *w, struct oxk_fetch_request_partition *position)
+static bool reader_fetch(struct world *w, struct kafka_reader *r)
 {
-    struct oxk_fetch_request request = OX_KAFKA_DEFAULTS(oxk_fetch_request);
-    request.topics = &(struct oxk_fetch_request_topic){.topic = "t", .partitions = position, .n_partitions = 1};
-    request.n_topics = 1;
-    request.isolation_level = 1;
-    const struct oxk_fetch_response *response = reader_ask(w, OX_KAFKA_API_FETCH, 12, &request);
-    const struct oxk_fetch_response_partition *p = response ? response->responses->partitions : NULL;
-    if (p && p->records.parts && p->records.parts[0].len)
-        position->fetch_offset = reader_count(w, p);
-    return p && !p->error_code && position->fetch_offset == p->high_watermark;
+    kafka_fetch(&w->reader, r);
+    if (reader_wait(w))
+        return false;
+    for (struct ox_krecord record; kafka_next_batch(&w->reader, r);)
+        if (!(r->batch.attributes & OX_KBATCH_CONTROL) && !r->is_aborted &&
+            ox_krecord_next(&r->batch, &r->batch.records, &record))
+            w->transactions[ox_get_le32(record.value.data)].seen[r->partition]++;
+    return r->offset == kafka_fetched(&w->reader)->high_watermark;
 }
 
 static bool reader_check_offset(struct world *w, const char *name)
 {
-    struct oxk_offset_fetch_request_topic topic = {"t", (int32_t[]){0}, 1};
-    struct oxk_offset_fetch_request request = {name, &topic, 1, .require_stable = true};
-    const struct oxk_offset_fetch_response *response = reader_ask(w, OX_KAFKA_API_OFFSET_FETCH, 7, &request);
-    if (!response || response->error_code || response->topics->partitions->error_code)
+    kafka_fetch_offset(&w->reader, (struct kafka_offset){.group = name, .topic = "t"}, true);
+    if (reader_wait(w))
         return false;
     int32_t last = w->count - 1;
     while (last >= 0 && !(w->transactions[last].name == name && w->transactions[last].seen[0]))
         last--;
-    if (response->topics->partitions->committed_offset != last)
+    if (kafka_offset(&w->reader) != last)
         rig_violation(w->rig, "the offset of group %s is not that of its last committed transaction, %d", name, last);
     return true;
 }
@@ -303,9 +195,7 @@ static bool reader_check_offset(struct world *w, const char *name)
 static void reader_check(struct world *w)
 {
     for (int32_t i = 0; i < PARTITIONS; i++) {
-        struct oxk_fetch_request_partition position = OX_KAFKA_DEFAULTS(oxk_fetch_request_partition);
-        position.partition = i;
-        position.partition_max_bytes = 1 << 20;
+        struct kafka_reader position = {"t", i, .read_committed = true};
         RIG_UNTIL(w->rig, *w->rig->violation || reader_fetch(w, &position));
     }
     for (int32_t n = 0; n < w->count; n++) {
@@ -325,14 +215,18 @@ static void world_start(struct world *w)
 {
     rig_set(w->rig, "kafkaServicePort", "9092");
     rig_start_all(w->rig);
-    caller_open(w->rig, &w->reader);
-    struct oxk_create_topics_request_topic topic = {"t", PARTITIONS, .replication_factor = 1};
-    reader_ask(w, OX_KAFKA_API_CREATE_TOPICS, 7, &(struct oxk_create_topics_request){&topic, 1, 30000, false});
-    for (int8_t type = 0; type < 2; type++)
-        reader_ask(w, OX_KAFKA_API_FIND_COORDINATOR, 3, &(struct oxk_find_coordinator_request){"a", type, NULL, 0});
+    w->reader.broker = 1;
+    kafka_open(&w->reader, w->rig, REQUEST_TIMEOUT_NS);
+    struct oxk_create_topics_request_topic topic = kafka_topic("t", PARTITIONS, false);
+    kafka_create(&w->reader, &topic, 1);
+    reader_wait(w);
+    for (int is_transactional = 0; is_transactional < 2; is_transactional++) {
+        kafka_find_coordinator(&w->reader, "a", is_transactional);
+        reader_wait(w);
+    }
     for (size_t i = 0; i < PRODUCERS; i++) {
-        w->producers[i] = (struct producer){.name = names[i % IDS], .version_2 = i % 2, .id = -1, .epoch = -1};
-        caller_open(w->rig, &w->producers[i].caller);
+        w->producers[i].state = (struct kafka_producer){-1, -1, names[i % IDS], TIMEOUT_MS, i % 2};
+        kafka_open(&w->producers[i].kafka, w->rig, REQUEST_TIMEOUT_NS);
     }
 }
 
@@ -340,7 +234,7 @@ static void world_start(struct world *w)
 static void world_abandon(struct world *w)
 {
     for (size_t i = 0; i < PRODUCERS; i++)
-        caller_close(w->rig, &w->producers[i].caller);
+        kafka_close(&w->producers[i].kafka);
     for (struct rig_broker *b = w->rig->brokers; b < w->rig->brokers + BROKERS; b++) {
         if (b->process)
             rig_kill(b);
@@ -364,7 +258,7 @@ static bool run_seed(uint64_t seed, bool verbose)
     }
     world_abandon(w);
     reader_check(w);
-    caller_close(r, &w->reader);
+    kafka_close(&w->reader);
     bool passed = rig_stop_all(r) && w->committed > 0;
     printf("seed %llu: %d transactions, %d committed %s\n", (unsigned long long)seed, w->count, w->committed, r->violation);
     if (passed)

@@ -60,12 +60,12 @@ struct cutover *cutover_new(uint64_t seed, size_t brokers, bool verbose)
 
 static void cutover_fill_source(struct cutover *run)
 {
-    struct oxk_create_topics_request_topic topics[] = {{"a", TOPIC_PARTITIONS, .replication_factor = 1},
-                                                       {"b", TOPIC_PARTITIONS, .replication_factor = 1}};
+    struct oxk_create_topics_request_topic topics[] = {kafka_topic("a", TOPIC_PARTITIONS, false),
+                                                       kafka_topic("b", TOPIC_PARTITIONS, false)};
     struct client admin = {.direct = true};
     client_open(&admin, run);
-    client_ask(&admin, ROLES, OX_KAFKA_API_CREATE_TOPICS, 7,
-               &(struct oxk_create_topics_request){topics, TOPICS, 30000, false});
+    while (client_must_ask(&admin, ROLES))
+        kafka_create(&admin.kafka, topics, TOPICS);
     client_close(&admin);
     run->direct.client.direct = true;
     producer_start(&run->direct, run, true);

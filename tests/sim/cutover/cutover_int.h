@@ -3,11 +3,9 @@
 #ifndef TESTS_SIM_CUTOVER_CUTOVER_INT_H
 #define TESTS_SIM_CUTOVER_CUTOVER_INT_H
 
-#include "../cluster/rig.h"
+#include "../kafka_client.h"
 #include "client/http/call.h"
-#include "client/kafka/client.h"
 #include "model.h"
-#include "wire/records/batch.h"
 
 #define MIRROR "m"
 #define GROUP "g"
@@ -39,32 +37,29 @@ enum action { ACTION_TRANSFER, ACTION_SWITCH, ACTION_STRIKE, ACTION_DRAIN, ACTIO
 
 enum fate { NOT_COMMITTED, IN_DOUBT, COMMITTED };
 
-// One application's connections, and what it knows of leaders and coordinators.
+// One application's Kafka client, and what it knows of leaders and coordinators.
 struct client {
+    struct kafka_client kafka;
     struct cutover *run;
     const char *group;
     bool direct;                                   // it uses the source
     struct ox_random *random;                      // NULL: the rig's
-    uint64_t timeout_ns;                           // of its requests
     void (*act)(struct client *c);                 // is called at random intervals
-    void (*answered)(struct client *c, int error); // is called when `call` ends
-    struct ox_kafka_call call;
-    unsigned progress; // counts its successes
-    bool is_hurried;   // it pauses only briefly
+    void (*answered)(struct client *c, int error); // is called when a request of `kafka` ends
+    unsigned progress;                             // counts its successes
+    bool is_hurried;                               // it pauses only briefly
 
-    struct ox_kafka_client *connections[RIG_BROKERS_MAX][2]; // for Produce, and for the rest
-    struct rig_broker *routes[ROLE_MIRROR];                  // NULL: unknown
-    struct ox_kafka_call lookup;
+    struct rig_broker *routes[ROLE_MIRROR]; // NULL: unknown
+    struct kafka_client lookup;
     int call_role, lookup_role;
-    struct ox_timer pace;
-    bool closed;
+    uint64_t asks_until_ns;
 };
 
 // Each of its records has its index in cutover.batches as the value.
 struct batch {
     const struct producer *producer;
-    struct ox_kbatch header;
-    int partition, records;
+    int64_t timestamp;
+    int partition, records, sequence;
     int transaction; // -1: none
     unsigned attempts;
     bool in_flight;
@@ -76,12 +71,10 @@ struct batch {
 
 struct producer {
     struct client client;
-    bool idempotent, version_2;
-    bool is_hasty;                // like Java's, it sends more batches before its first is acknowledged
-    const char *transactional_id; // or NULL
-    int64_t id;                   // -1: none
-    int16_t epoch;
-    int error; // the first one that a retry cannot overcome
+    struct kafka_producer state;
+    bool idempotent;
+    bool is_hasty; // like Java's, it sends more batches before its first is acknowledged
+    int error;     // the first one that a retry cannot overcome
     struct queue {
         struct batch *batches[IN_FLIGHT_MAX]; // from the oldest that is not acknowledged
         size_t count;
@@ -89,7 +82,7 @@ struct producer {
         const struct rig_broker *acknowledged_by;
     } queues[PARTITIONS];
     struct send {
-        struct ox_kafka_call call;
+        struct kafka_client kafka;
         struct producer *producer;
         const struct rig_broker *broker;
         struct batch *batches[PARTITIONS];
@@ -244,19 +237,12 @@ struct rig_broker *client_find_leader(struct client *c, const struct oxk_metadat
                                       const struct oxk_metadata_response_partition *p);
 // The broker that has a role, or NULL after starting a lookup.
 struct rig_broker *client_route(struct client *c, int role);
-// Sends a request to a broker. The call's operation has been prepared.
-void client_send(struct client *c, const struct rig_broker *b, struct ox_kafka_call *call, enum ox_kafka_api_key key,
-                 int version, const void *request);
-// Starts c->call to the broker that has a role, or to any broker (ROLES). False if the client must look it up first.
-bool client_call(struct client *c, int role, enum ox_kafka_api_key key, int version, const void *request);
-// Starts c->call to a certain broker.
-void client_call_at(struct client *c, const struct rig_broker *b, enum ox_kafka_api_key key, int version, const void *request);
-// Repeats a call until it has no error, and returns the response. NULL after a violation.
-const void *client_ask(struct client *c, int role, enum ox_kafka_api_key key, int version, const void *request);
-// True for the errors after which Kafka's clients send the same request again.
-bool error_is_retriable(int error);
-// Kafka's error code in the answer to a call that has ended.
-int call_error(const struct ox_kafka_call *call);
+// Directs the next request to the broker that has a role, or to any broker (ROLES). False if it must be looked up first.
+bool client_aim(struct client *c, int role);
+// Directs the next request to a certain broker, and returns c->kafka.
+struct kafka_client *client_at(struct client *c, const struct rig_broker *b);
+// Repeats a request until it has no error, or until a violation: `while (client_must_ask(c, role)) kafka_fetch(...)`.
+bool client_must_ask(struct client *c, int role);
 
 // ---- producer.c
 
@@ -266,8 +252,8 @@ void producer_start(struct producer *p, struct cutover *run, bool idempotent);
 void producer_open(struct producer *p, struct cutover *run);
 // Closes it, if it is open.
 void producer_close(struct producer *p);
-// Drops the batches, none of which is in flight, and starts the sequence numbers again.
-void producer_reset(struct producer *p, int64_t id, int16_t epoch);
+// Drops the id and the batches, none of which is in flight, and starts the sequence numbers again.
+void producer_reset(struct producer *p);
 // Queues a new batch. False if the partition's queue is full.
 bool producer_add(struct producer *p, int partition, int transaction);
 // Sends the batches that may be sent now.

@@ -100,7 +100,7 @@ void life_prepare_promotion(struct cutover *run)
 void life_note_call(struct cutover *run)
 {
     struct life *l = &run->life;
-    l->attempt = ox_op_pending(&l->direct.client.call.op) ? l->direct.event->serial - 1 : l->n_events;
+    l->attempt = ox_op_pending(&l->direct.client.kafka.call.op) ? l->direct.event->serial - 1 : l->n_events;
 }
 
 void life_note_step(struct cutover *run, const char *point)
@@ -152,7 +152,7 @@ static const struct event *life_ask(struct cutover *run, struct rig_broker *b, e
 {
     struct tenant *t = b == run->source ? &run->life.direct : &run->life.moved;
     const struct event *e = tenant_send(t, b, kind);
-    rig_wait(run->rig, &t->client.call.op);
+    rig_wait(run->rig, &t->client.kafka.call.op);
     return e;
 }
 
@@ -175,7 +175,7 @@ static void life_agree(struct cutover *run)
     struct life *l = &run->life;
     struct rig *r = run->rig;
     l->resting = true;
-    RIG_UNTIL(r, !ox_op_pending(&l->moved.client.call.op) && !ox_op_pending(&l->direct.client.call.op));
+    RIG_UNTIL(r, !ox_op_pending(&l->moved.client.kafka.call.op) && !ox_op_pending(&l->direct.client.kafka.call.op));
     uint64_t began_ns = cutover_now(run);
     do {
         if (cutover_now(run) > began_ns + RIG_LIMIT_NS / 5)
@@ -194,39 +194,29 @@ void life_settle(struct cutover *run)
     run->life.resting = false;
 }
 
-// Returns the next offset.
-static int64_t life_keep_records(struct cutover *run, const struct oxk_fetch_response_partition *p, int64_t offset)
+static void life_keep_record(struct cutover *run, const struct kafka_reader *r)
 {
-    struct ox_span rest = p->records.n_parts ? ox_span_of_buf(p->records.parts[0]) : (struct ox_span){0};
-    for (struct ox_kbatch b; rest.len && ox_kbatch_parse(rest, &b) == OX_OK; offset = ox_kbatch_end(&b)) {
-        rest = (struct ox_span){b.records.data + b.records.len, rest.len - OX_KBATCH_HEADER_BYTES - b.records.len};
-        struct event *e = &run->life.events[batch_serial(b) - 1];
-        if (e->kept || e->outcome == OUTCOME_VOID || e->partitions != p->partition_index ||
-            (e->outcome == OUTCOME_DONE && e->offset != b.base_offset))
-            rig_violation(run->rig, "the record of event %d must not be at offset %lld", e->serial, (long long)b.base_offset);
-        e->kept = true;
-        e->offset = b.base_offset;
-    }
-    return offset;
+    struct event *e = &run->life.events[batch_serial(r->batch) - 1];
+    int64_t offset = r->batch.base_offset;
+    if (e->kept || e->outcome == OUTCOME_VOID || e->partitions != r->partition ||
+        (e->outcome == OUTCOME_DONE && e->offset != offset))
+        rig_violation(run->rig, "the record of event %d must not be at offset %lld", e->serial, (long long)offset);
+    e->kept = true;
+    e->offset = offset;
 }
 
 static void life_read(struct cutover *run, int partition)
 {
-    struct oxk_fetch_request_partition position = OX_KAFKA_DEFAULTS(oxk_fetch_request_partition);
-    struct oxk_fetch_request request = OX_KAFKA_DEFAULTS(oxk_fetch_request);
-    struct client reader = {.random = &run->life.random};
-    position.partition = partition;
-    position.partition_max_bytes = 1 << 20;
-    request.topics = &(struct oxk_fetch_request_topic){.topic = LIVING_TOPIC, .partitions = &position, .n_partitions = 1};
-    request.n_topics = 1;
-    client_open(&reader, run);
-    for (const struct oxk_fetch_response *response;
-         (response = client_ask(&reader, ROLES, OX_KAFKA_API_FETCH, 12, &request));) {
-        position.fetch_offset = life_keep_records(run, response->responses->partitions, position.fetch_offset);
-        if (position.fetch_offset == response->responses->partitions->high_watermark)
-            break;
-    }
-    client_close(&reader);
+    struct kafka_reader reader = {.topic = LIVING_TOPIC, .partition = partition};
+    struct client c = {.random = &run->life.random};
+    client_open(&c, run);
+    do {
+        while (client_must_ask(&c, ROLES))
+            kafka_fetch(&c.kafka, &reader);
+        while (kafka_next_batch(&c.kafka, &reader))
+            life_keep_record(run, &reader);
+    } while (!*run->rig->violation && reader.offset != kafka_fetched(&c.kafka)->high_watermark);
+    client_close(&c);
 }
 
 static void life_count(struct cutover *run)

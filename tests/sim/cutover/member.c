@@ -25,9 +25,9 @@ static void member_join(struct member *m)
     ox_str_add(&versioned, body.data, body.len);
     ox_buf_unref(&body);
     struct oxk_join_group_request_protocol protocol = {"range", ox_buf_static(versioned.data, versioned.len)};
-    client_call(&m->client, ROLE_GROUP, OX_KAFKA_API_JOIN_GROUP, 7,
-                &(struct oxk_join_group_request){m->client.group, SESSION_MS, REBALANCE_MS, m->id, NULL, "consumer",
-                                                 &protocol, 1, NULL});
+    kafka_send(&m->client.kafka, OX_KAFKA_API_JOIN_GROUP, 7,
+               &(struct oxk_join_group_request){m->client.group, SESSION_MS, REBALANCE_MS, m->id, NULL, "consumer",
+                                                &protocol, 1, NULL});
 }
 
 // Only the leader's response lists the members. It gives each of them an assignment without partitions.
@@ -40,9 +40,16 @@ static void member_sync(struct member *m, const struct oxk_join_group_response *
         assignments[i] = (struct oxk_sync_group_request_assignment){joined->members[i].member_id,
                                                                     ox_buf_static(nothing, sizeof nothing)};
     m->generation = joined->generation_id;
-    client_call(&m->client, ROLE_GROUP, OX_KAFKA_API_SYNC_GROUP, 5,
-                &(struct oxk_sync_group_request){m->client.group, m->generation, m->id, NULL, "consumer", "range",
-                                                 assignments, count});
+    if (client_aim(&m->client, ROLE_GROUP))
+        kafka_send(&m->client.kafka, OX_KAFKA_API_SYNC_GROUP, 5,
+                   &(struct oxk_sync_group_request){m->client.group, m->generation, m->id, NULL, "consumer", "range",
+                                                    assignments, count});
+}
+
+static void member_send_heartbeat(struct member *m)
+{
+    kafka_send(&m->client.kafka, OX_KAFKA_API_HEARTBEAT, 4,
+               &(struct oxk_heartbeat_request){m->client.group, m->generation, m->id, NULL});
 }
 
 static void member_act(struct client *c)
@@ -50,31 +57,31 @@ static void member_act(struct client *c)
     struct member *m = OF_CLIENT(c);
     int32_t index = member_partition(m);
     uint32_t roll = rig_roll(c->run->rig, 4);
-    struct oxk_offset_commit_request_partition offset = {index, OX_MIN(m->sent + 1, c->run->ends[index]), -1, ""};
-    struct oxk_offset_commit_request_topic commit = {.name = "a", .partitions = &offset, .n_partitions = 1};
-    struct oxk_offset_fetch_request_topic fetch = {"a", &index, 1};
-    if (!m->stable)
+    struct kafka_offset offset = {GROUP, "a", index, .offset = OX_MIN(m->sent + 1, c->run->ends[index])};
+    if (!client_aim(c, ROLE_GROUP))
+        return;
+    if (!m->stable) {
         member_join(m);
-    else if (roll == 0 || m->disturbed)
-        client_call(c, ROLE_GROUP, OX_KAFKA_API_OFFSET_FETCH, 7,
-                    &(struct oxk_offset_fetch_request){.group_id = GROUP, .topics = &fetch, .n_topics = 1});
-    else if (roll == 1 || c->run->finishing)
-        client_call(c, ROLE_GROUP, OX_KAFKA_API_HEARTBEAT, 4,
-                    &(struct oxk_heartbeat_request){GROUP, m->generation, m->id, NULL});
-    else if (client_call(c, ROLE_GROUP, OX_KAFKA_API_OFFSET_COMMIT, 8,
-                         &(struct oxk_offset_commit_request){GROUP, m->generation, m->id, NULL, -1, &commit, 1}))
-        m->sent = offset.committed_offset;
+    } else if (roll == 0 || m->disturbed) {
+        kafka_fetch_offset(&c->kafka, offset, false);
+    } else if (roll == 1 || c->run->finishing) {
+        member_send_heartbeat(m);
+    } else {
+        kafka_commit_offset(&c->kafka, offset, m->generation, m->id);
+        m->sent = offset.offset;
+    }
 }
 
 static void member_act_idle(struct client *c)
 {
     struct member *m = OF_CLIENT(c);
+    if ((m->away && !*m->id && !m->stable) || !client_aim(c, ROLE_GROUP))
+        return;
     if (m->away && *m->id)
-        client_call(c, ROLE_GROUP, OX_KAFKA_API_LEAVE_GROUP, 2, &(struct oxk_leave_group_request){c->group, m->id, NULL, 0});
+        kafka_send(&c->kafka, OX_KAFKA_API_LEAVE_GROUP, 2, &(struct oxk_leave_group_request){c->group, m->id, NULL, 0});
     else if (m->stable)
-        client_call(c, ROLE_GROUP, OX_KAFKA_API_HEARTBEAT, 4,
-                    &(struct oxk_heartbeat_request){c->group, m->generation, m->id, NULL});
-    else if (!m->away)
+        member_send_heartbeat(m);
+    else
         member_join(m);
 }
 
@@ -85,10 +92,10 @@ void member_check_offset(const struct member *m, int64_t offset)
                       member_partition(m), (long long)offset, (long long)m->committed);
 }
 
-static void member_succeed(struct member *m, enum ox_kafka_api_key key, const void *response)
+static void member_succeed(struct member *m, enum ox_kafka_api_key key)
 {
     if (key == OX_KAFKA_API_JOIN_GROUP) {
-        member_sync(m, response);
+        member_sync(m, KAFKA_RESPONSE(&m->client.kafka, join_group));
     } else if (key == OX_KAFKA_API_SYNC_GROUP) {
         m->stable = true;
     } else if (key == OX_KAFKA_API_LEAVE_GROUP) {
@@ -99,7 +106,7 @@ static void member_succeed(struct member *m, enum ox_kafka_api_key key, const vo
         m->committed = m->sent;
         m->client.progress++;
     } else if (key == OX_KAFKA_API_OFFSET_FETCH) {
-        member_check_offset(m, ((const struct oxk_offset_fetch_response *)response)->topics->partitions->committed_offset);
+        member_check_offset(m, kafka_offset(&m->client.kafka));
     }
 }
 
@@ -111,19 +118,20 @@ static bool error_is_ambiguous(int error)
 static void member_answered(struct client *c, int error)
 {
     struct member *m = OF_CLIENT(c);
-    if (c->call.key == OX_KAFKA_API_JOIN_GROUP && (!error || error == OX_KAFKA_MEMBER_ID_REQUIRED))
-        snprintf(m->id, sizeof m->id, "%s", ((const struct oxk_join_group_response *)c->call.response)->member_id);
-    if (c->call.key == OX_KAFKA_API_OFFSET_COMMIT && error_is_ambiguous(error))
+    enum ox_kafka_api_key key = c->kafka.call.key;
+    if (key == OX_KAFKA_API_JOIN_GROUP && (!error || error == OX_KAFKA_MEMBER_ID_REQUIRED))
+        snprintf(m->id, sizeof m->id, "%s", KAFKA_RESPONSE(&c->kafka, join_group)->member_id);
+    if (key == OX_KAFKA_API_OFFSET_COMMIT && error_is_ambiguous(error))
         m->unanswered[m->sent] = true;
-    m->disturbed = error || (m->disturbed && c->call.key != OX_KAFKA_API_OFFSET_FETCH);
+    m->disturbed = error || (m->disturbed && key != OX_KAFKA_API_OFFSET_FETCH);
     if (error == OX_KAFKA_UNKNOWN_MEMBER_ID)
         *m->id = '\0';
     if (!error)
-        member_succeed(m, c->call.key, c->call.response);
+        member_succeed(m, key);
     else if (!*m->id || error == OX_KAFKA_REBALANCE_IN_PROGRESS || error == OX_KAFKA_ILLEGAL_GENERATION)
         m->stable = false;
-    else if (!error_is_retriable(error) && error != OX_KAFKA_MEMBER_ID_REQUIRED)
-        rig_violation(c->run->rig, "%s fails with %s", ox_kafka_api_find((int)c->call.key)->name, ox_kafka_error_name(error));
+    else if (!kafka_error_is_retriable(error) && error != OX_KAFKA_MEMBER_ID_REQUIRED)
+        rig_violation(c->run->rig, "%s fails with %s", ox_kafka_api_find((int)key)->name, ox_kafka_error_name(error));
 }
 
 void member_start_idle(struct member *m, struct cutover *run, struct client client)

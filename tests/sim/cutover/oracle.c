@@ -19,20 +19,6 @@ struct log {
 
 // ---- reading
 
-// An aborted transaction lasts from its first offset to its producer's next marker.
-static bool batch_is_aborted(const struct ox_kbatch *b, const struct oxk_fetch_response_partition *p)
-{
-    bool aborted = false;
-    for (size_t i = 0; i < p->n_aborted_transactions; i++) {
-        struct oxk_fetch_response_aborted_transaction *a = &p->aborted_transactions[i];
-        if (a->producer_id == b->producer_id && a->first_offset <= b->base_offset) {
-            aborted = true;
-            a->producer_id = b->attributes & OX_KBATCH_CONTROL ? -2 : a->producer_id;
-        }
-    }
-    return aborted;
-}
-
 int32_t batch_serial(struct ox_kbatch b)
 {
     struct ox_krecord record;
@@ -60,52 +46,37 @@ static void log_add_batch(struct log *log, struct cutover *run, struct ox_kbatch
     }
 }
 
-// Returns the next offset.
-static int64_t log_add(struct log *log, struct cutover *run, const struct oxk_fetch_response_partition *p, int64_t offset)
-{
-    struct ox_span rest = p->records.n_parts ? ox_span_of_buf(p->records.parts[0]) : (struct ox_span){0};
-    for (struct ox_kbatch b; rest.len && ox_kbatch_parse(rest, &b) == OX_OK; offset = ox_kbatch_end(&b)) {
-        rest = (struct ox_span){b.records.data + b.records.len, rest.len - OX_KBATCH_HEADER_BYTES - b.records.len};
-        if (b.base_offset != offset)
-            rig_violation(run->rig, "offset %lld follows offset %lld", (long long)b.base_offset, (long long)offset - 1);
-        log_add_batch(log, run, b, !batch_is_aborted(&b, p));
-    }
-    return log->end = offset;
-}
-
 // The source may keep open transactions after a promotion without write-back, so it is then read with read_uncommitted.
 static void log_read(struct log *log, struct client *c, int partition)
 {
     struct cutover *run = c->run;
-    struct oxk_fetch_request_partition position = OX_KAFKA_DEFAULTS(oxk_fetch_request_partition);
-    struct oxk_fetch_request request = OX_KAFKA_DEFAULTS(oxk_fetch_request);
-    position.partition = partition % TOPIC_PARTITIONS;
-    position.partition_max_bytes = 1 << 20;
-    request.topics =
-        &(struct oxk_fetch_request_topic){.topic = TOPIC_OF(partition), .partitions = &position, .n_partitions = 1};
-    request.n_topics = 1;
-    request.isolation_level = (int8_t)(!c->direct || run->writes_back);
-    uint64_t end_ns = cutover_now(run) + STABLE_NS_MAX;
-    for (const struct oxk_fetch_response *response;
-         (response = client_ask(c, partition, OX_KAFKA_API_FETCH, 12, &request));) {
-        position.fetch_offset = log_add(log, run, response->responses->partitions, position.fetch_offset);
-        if (position.fetch_offset == response->responses->partitions->high_watermark)
+    struct kafka_reader reader = {TOPIC_OF(partition), partition % TOPIC_PARTITIONS,
+                                  .read_committed = !c->direct || run->writes_back};
+    log->end = 0;
+    for (uint64_t end_ns = cutover_now(run) + STABLE_NS_MAX;; rig_run(run->rig, 500 * OX_MS)) {
+        while (client_must_ask(c, partition))
+            kafka_fetch(&c->kafka, &reader);
+        for (; !*run->rig->violation && kafka_next_batch(&c->kafka, &reader); log->end = reader.offset) {
+            if (reader.batch.base_offset != log->end)
+                rig_violation(run->rig, "offset %lld follows offset %lld", (long long)reader.batch.base_offset,
+                              (long long)log->end - 1);
+            log_add_batch(log, run, reader.batch, !reader.is_aborted);
+        }
+        if (*run->rig->violation || log->end == kafka_fetched(&c->kafka)->high_watermark)
             return;
         if (cutover_now(run) > end_ns)
-            rig_violation(run->rig, "a transaction hangs at offset %lld of partition %d",
-                          (long long)position.fetch_offset, partition);
-        rig_run(run->rig, 500 * OX_MS);
+            rig_violation(run->rig, "a transaction hangs at offset %lld of partition %d", (long long)log->end, partition);
     }
 }
 
 static int64_t offset_read(struct client *c, const char *group, int partition)
 {
-    struct oxk_offset_fetch_request_topic topic = {TOPIC_OF(partition), (int32_t[]){partition % TOPIC_PARTITIONS}, 1};
-    struct oxk_offset_fetch_request request = {group, &topic, 1, .require_stable = true};
     c->group = group;
     c->routes[ROLE_GROUP] = NULL;
-    const struct oxk_offset_fetch_response *response = client_ask(c, ROLE_GROUP, OX_KAFKA_API_OFFSET_FETCH, 7, &request);
-    return response ? response->topics->partitions->committed_offset : -1;
+    while (client_must_ask(c, ROLE_GROUP))
+        kafka_fetch_offset(
+            &c->kafka, (struct kafka_offset){group, TOPIC_OF(partition), .partition = partition % TOPIC_PARTITIONS}, true);
+    return *c->run->rig->violation ? -1 : kafka_offset(&c->kafka);
 }
 
 // ---- records

@@ -16,30 +16,14 @@ bool producer_add(struct producer *p, int partition, int transaction)
         return false;
     struct batch *b = q->batches[q->count++] = &run->batches[run->n_batches++];
     *b = (struct batch){.producer = p,
-                        .header = ox_kbatch_blank(0),
+                        .timestamp = (int64_t)ox_wall_ms(ox_sim_loop(run->rig->outside)),
                         .partition = partition,
                         .records = 1 + (int)rig_roll(run->rig, RECORDS_MAX),
+                        .sequence = p->idempotent ? q->sequence : -1,
                         .transaction = transaction,
                         .created_ns = cutover_now(run)};
-    b->header.base_timestamp = (int64_t)ox_wall_ms(p->client.pace.loop);
-    b->header.attributes = p->transactional_id ? OX_KBATCH_TRANSACTIONAL : 0;
-    b->header.producer_id = p->id;
-    b->header.producer_epoch = p->epoch;
-    b->header.base_sequence = p->idempotent ? q->sequence : -1;
     q->sequence += b->records;
     return true;
-}
-
-static struct ox_buf batch_encode(const struct cutover *run, const struct batch *b)
-{
-    int32_t serial = (int32_t)(b - run->batches);
-    struct ox_kbatch header = b->header;
-    OX_CLEANUP(ox_str_fini)
-    struct ox_str plain = {0};
-    struct ox_krecord record = {.timestamp = header.base_timestamp, .value = {(const uint8_t *)&serial, sizeof serial}};
-    for (; record.offset_delta < b->records; record.offset_delta++)
-        ox_krecord_add(&header, &plain, &record);
-    return ox_kbatch_build(&header, ox_span_of_str(&plain));
 }
 
 // ---- sending
@@ -51,7 +35,7 @@ static struct batch *queue_next(const struct queue *q, bool is_hasty)
     for (size_t i = 0; i < q->count; i++) {
         struct batch *b = q->batches[i];
         if (!b->in_flight && !b->acknowledged_ns)
-            return i == 0 || (!b->attempts && (is_hasty || q->batches[0]->header.base_sequence != 0)) ? b : NULL;
+            return i == 0 || (!b->attempts && (is_hasty || q->batches[0]->sequence != 0)) ? b : NULL;
     }
     return NULL;
 }
@@ -75,32 +59,34 @@ static void send_start(struct send *s)
 {
     struct producer *p = s->producer;
     struct cutover *run = p->client.run;
-    struct ox_buf bytes[PARTITIONS] = {0};
-    struct oxk_produce_request_partition partitions[PARTITIONS];
-    struct oxk_produce_request_topic topics[TOPICS] = {0};
-    struct oxk_produce_request request = {p->transactional_id, -1, (int32_t)(p->client.timeout_ns / OX_MS), topics, 0};
+    struct kafka_batch batches[PARTITIONS];
+    int32_t values[PARTITIONS][RECORDS_MAX];
+    size_t count = 0;
     for (int i = 0; i < PARTITIONS; i++) {
-        if (!s->batches[i])
+        struct batch *b = s->batches[i];
+        if (!b)
             continue;
-        if (!request.n_topic_data || strcmp(topics[request.n_topic_data - 1].name, TOPIC_OF(i)) != 0)
-            topics[request.n_topic_data++] =
-                (struct oxk_produce_request_topic){.name = TOPIC_OF(i), .partition_data = &partitions[i]};
-        struct oxk_produce_request_topic *topic = &topics[request.n_topic_data - 1];
-        bytes[i] = batch_encode(run, s->batches[i]);
-        topic->partition_data[topic->n_partition_data++] =
-            (struct oxk_produce_request_partition){i % TOPIC_PARTITIONS, {&bytes[i], 1}};
-        s->batches[i]->in_flight = true;
-        s->batches[i]->attempts++;
+        for (int k = 0; k < b->records; k++)
+            values[i][k] = (int32_t)(b - run->batches);
+        batches[count++] =
+            (struct kafka_batch){TOPIC_OF(i),
+                                 i % TOPIC_PARTITIONS,
+                                 b->sequence,
+                                 b->records,
+                                 .values = {(const uint8_t *)values[i], (size_t)b->records * sizeof(int32_t)},
+                                 .timestamp = b->timestamp};
+        b->in_flight = true;
+        b->attempts++;
     }
-    client_send(&p->client, s->broker, &s->call, OX_KAFKA_API_PRODUCE, 11 + p->version_2, &request);
-    for (int i = 0; i < PARTITIONS; i++)
-        ox_buf_unref(&bytes[i]);
+    s->kafka.broker = (size_t)(s->broker - run->rig->brokers);
+    s->kafka.timeout_ns = p->client.kafka.timeout_ns;
+    kafka_produce(&s->kafka, &p->state, batches, count);
 }
 
 void producer_flush(struct producer *p)
 {
     for (struct send *s = p->sends; s < p->sends + IN_FLIGHT_MAX && !p->error; s++)
-        if (!ox_op_pending(&s->call.op) && send_fill(s))
+        if (!ox_op_pending(&s->kafka.call.op) && send_fill(s))
             send_start(s);
 }
 
@@ -125,27 +111,25 @@ static void send_settle(struct send *s, struct batch *b, int error, int64_t offs
     const struct queue *q = &p->queues[b->partition];
     bool follows = b == q->batches[0] && (s->oldest[b->partition] || q->acknowledged_by == s->broker);
     cutover_note(p->client.run, "batch %d of producer %lld, partition %d, sequence %d, at %s: %s, offset %lld",
-                 (int)(b - p->client.run->batches), (long long)b->header.producer_id, b->partition,
-                 b->header.base_sequence, s->broker->id, ox_kafka_error_name(error), (long long)offset);
+                 (int)(b - p->client.run->batches), (long long)p->state.id, b->partition, b->sequence, s->broker->id,
+                 ox_kafka_error_name(error), (long long)offset);
     b->in_flight = false;
     if (!error)
         send_acknowledge(s, b, offset);
-    else if (error_is_retriable(error))
+    else if (kafka_error_is_retriable(error))
         p->client.routes[b->partition] = NULL;
     else if (!p->error && (error != OX_KAFKA_OUT_OF_ORDER_SEQUENCE_NUMBER || follows))
         p->error = error;
 }
 
-static void send_done(struct ox_op *op)
+static void send_done(struct kafka_client *kafka, int error)
 {
-    struct send *s = CONTAINER_OF(op, struct send, call.op);
-    const struct oxk_produce_response *response = s->call.response;
-    if (s->producer->client.closed)
-        return;
-    for (int i = 0; op->err && i < PARTITIONS; i++)
+    struct send *s = CONTAINER_OF(kafka, struct send, kafka);
+    const struct oxk_produce_response *response = KAFKA_RESPONSE(kafka, produce);
+    for (int i = 0; !response && i < PARTITIONS; i++)
         if (s->batches[i])
-            send_settle(s, s->batches[i], OX_KAFKA_NETWORK_EXCEPTION, -1);
-    for (size_t i = 0; !op->err && i < response->n_responses; i++) {
+            send_settle(s, s->batches[i], error, -1);
+    for (size_t i = 0; response && i < response->n_responses; i++) {
         const struct oxk_produce_response_topic *t = &response->responses[i];
         for (size_t k = 0; k < t->n_partition_responses; k++) {
             const struct oxk_produce_response_partition *part = &t->partition_responses[k];
@@ -157,7 +141,7 @@ static void send_done(struct ox_op *op)
 bool producer_is_idle(const struct producer *p)
 {
     for (const struct send *s = p->sends; s < p->sends + IN_FLIGHT_MAX; s++)
-        if (ox_op_pending(&s->call.op))
+        if (ox_op_pending(&s->kafka.call.op))
             return false;
     for (int i = 0; i < PARTITIONS && !p->error; i++)
         if (p->queues[i].count)
@@ -165,10 +149,9 @@ bool producer_is_idle(const struct producer *p)
     return true;
 }
 
-void producer_reset(struct producer *p, int64_t id, int16_t epoch)
+void producer_reset(struct producer *p)
 {
-    p->id = id;
-    p->epoch = epoch;
+    p->state.id = -1;
     p->error = 0;
     memset(p->queues, 0, sizeof p->queues);
 }
@@ -176,10 +159,11 @@ void producer_reset(struct producer *p, int64_t id, int16_t epoch)
 void producer_open(struct producer *p, struct cutover *run)
 {
     client_open(&p->client, run);
-    producer_reset(p, -1, -1);
+    producer_reset(p);
     for (struct send *s = p->sends; s < p->sends + IN_FLIGHT_MAX; s++) {
         s->producer = p;
-        ox_op_init(&s->call.op, p->client.pace.loop, send_done, "producer.send");
+        s->kafka = (struct kafka_client){.answered = send_done, .parent = &p->client.kafka, .sends_timeout = true};
+        kafka_open(&s->kafka, run->rig, run->request_timeout_ns);
     }
 }
 
@@ -187,7 +171,7 @@ void producer_close(struct producer *p)
 {
     client_close(&p->client);
     for (struct send *s = p->sends; s < p->sends + IN_FLIGHT_MAX; s++)
-        ox_kafka_call_fini(&s->call);
+        kafka_close(&s->kafka);
 }
 
 // ---- a producer without transactions
@@ -213,14 +197,13 @@ static void producer_act(struct client *c)
     struct producer *p = CONTAINER_OF(c, struct producer, client);
     struct rig *r = c->run->rig;
     if (producer_is_replaced(p))
-        producer_reset(p, -1, -1);
-    if (p->idempotent && p->id < 0) {
-        client_call(c, ROLES, OX_KAFKA_API_INIT_PRODUCER_ID, 4,
-                    &(struct oxk_init_producer_id_request){.producer_id = -1, .producer_epoch = -1});
+        producer_reset(p);
+    if (p->idempotent && p->state.id < 0) {
+        kafka_init_producer(client_at(c, client_any_broker(c)), &p->state);
         return;
     }
     if (p->error)
-        rig_violation(r, "producer %lld fails with %s", (long long)p->id, ox_kafka_error_name(p->error));
+        rig_violation(r, "producer %lld fails with %s", (long long)p->state.id, ox_kafka_error_name(p->error));
     for (uint32_t n = producer_roll_batches(c->run); n > 0; n--)
         producer_add(p, (int)rig_roll(r, PARTITIONS), -1);
     producer_flush(p);
@@ -228,9 +211,8 @@ static void producer_act(struct client *c)
 
 static void producer_answered(struct client *c, int error)
 {
-    const struct oxk_init_producer_id_response *init = c->call.response;
     if (!error)
-        producer_reset(CONTAINER_OF(c, struct producer, client), init->producer_id, init->producer_epoch);
+        kafka_take_id(&c->kafka, &CONTAINER_OF(c, struct producer, client)->state);
 }
 
 void producer_start(struct producer *p, struct cutover *run, bool idempotent)

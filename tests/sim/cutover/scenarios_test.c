@@ -38,7 +38,7 @@ static void scenario_end(struct cutover *run)
 static struct send *scenario_find_send(struct producer *p, const struct rig_broker *b)
 {
     for (struct send *s = p->sends; s < p->sends + IN_FLIGHT_MAX; s++)
-        if (ox_op_pending(&s->call.op) && s->broker == b && s->batches[0])
+        if (ox_op_pending(&s->kafka.call.op) && s->broker == b && s->batches[0])
             return s;
     return NULL;
 }
@@ -51,7 +51,7 @@ static void test_scenario_06_frozen_owner_acknowledges_nothing_after_the_promoti
     struct rig *r = run->rig;
     struct rig_broker *owner = faults_find(run, 0);
     struct producer *patient = &run->producers[0];
-    patient->client.timeout_ns = RIG_LIMIT_NS;
+    patient->client.kafka.timeout_ns = RIG_LIMIT_NS;
     RIG_UNTIL(r, producer_is_idle(patient));
     RIG_UNTIL(r, scenario_find_send(patient, owner));
     faults_strike(run, owner, FAULT_FREEZE, RIG_LIMIT_NS);
@@ -63,7 +63,7 @@ static void test_scenario_06_frozen_owner_acknowledges_nothing_after_the_promoti
     assert_true(batch->in_flight);
 
     rig_freeze(owner, false);
-    rig_wait(r, &send->call.op);
+    rig_wait(r, &send->kafka.call.op);
     assert_false(batch->acknowledged_ns);
     scenario_end(run);
 }
@@ -197,12 +197,12 @@ static int scenario_race(struct cutover *run, uint64_t gap_ns, enum ox_kafka_api
     int successes = 0;
     for (struct client *c = rivals; c < rivals + OX_COUNT(rivals); c++) {
         client_open(c, run);
-        client_call_at(c, &run->rig->brokers[c - rivals], key, version, request);
+        kafka_send(client_at(c, &run->rig->brokers[c - rivals]), key, version, request);
         rig_run(run->rig, gap_ns);
     }
     for (struct client *c = rivals; c < rivals + OX_COUNT(rivals); c++) {
-        assert_int_equal(rig_wait(run->rig, &c->call.op), OX_OK);
-        successes += !call_error(&c->call);
+        assert_int_equal(rig_wait(run->rig, &c->kafka.call.op), OX_OK);
+        successes += !kafka_error(&c->kafka);
         client_close(c);
     }
     rig_run(run->rig, 100 * OX_MS); // every broker learns of it
@@ -261,7 +261,7 @@ static int64_t scenario_count_repeated(struct cutover *run)
 static void scenario_delay_a_batch(struct cutover *run)
 {
     struct producer *plain = &run->producers[PRODUCERS - 1];
-    plain->client.timeout_ns = RIG_LIMIT_NS;
+    plain->client.kafka.timeout_ns = RIG_LIMIT_NS;
     RIG_UNTIL(run->rig, producer_is_idle(plain) && plain->client.routes[0]);
     ox_sim_net_partition(faults_find(run, 0)->node, run->source->node, true);
     producer_add(plain, 0, -1);
@@ -323,7 +323,9 @@ static void test_move_lets_no_batch_overtake_the_first_of_its_producer(void **st
     RIG_UNTIL(run->rig, producer_is_idle(p));
     scenario_transfer(run, 0);
     rig_run(run->rig, OX_SEC);
-    producer_reset(p, p->id + 500, 0);
+    struct kafka_producer unknown = {.id = p->state.id + 500};
+    producer_reset(p);
+    p->state = unknown;
     p->is_hasty = true;
     ox_sim_net_partition(former->node, run->rig->outside, true);
     for (int i = 0; i < 2; i++) {
@@ -350,7 +352,7 @@ static void scenario_promote_at_new_coordinator(bool restarts, uint64_t silence_
     int32_t generation = run->members[0].generation;
     uint64_t silent_until_ns = cutover_now(run) + silence_ns;
     for (int i = 0; i < MEMBERS; i++)
-        ox_timer_start(&run->members[i].client.pace, silence_ns);
+        ox_timer_start(&run->members[i].client.kafka.pause, silence_ns);
     rig_run(run->rig, 100 * OX_MS);
     scenario_transfer(run, ROLE_GROUP);
     if (restarts) {
@@ -391,10 +393,10 @@ static uint64_t scenario_demote_across_a_move(uint64_t silence_ns)
     cutover_forward(run);
     demotion_change_home(run);
     uint64_t began_ns = cutover_now(run);
-    ox_timer_start(&run->members[1].client.pace, silence_ns);
+    ox_timer_start(&run->members[1].client.kafka.pause, silence_ns);
     operator_move(run, "mirrors/" MIRROR "/demote", "{\"allTopics\":true,\"timeoutMs\":8000}", NULL, OX_SIM_CRASH_NONE);
     rig_run(run->rig, 2 * OX_SEC);
-    assert_int_equal(run->members[0].client.call.key, OX_KAFKA_API_JOIN_GROUP);
+    assert_int_equal(run->members[0].client.kafka.call.key, OX_KAFKA_API_JOIN_GROUP);
     run->members[1].client.is_hurried = true;
     scenario_transfer(run, ROLE_GROUP);
     assert_int_equal(operator_await_status(run), 200);

@@ -8,9 +8,7 @@
 #define CONFIG "retention.ms"
 #define CONFIG_BASE 1000000000 // above the default; the event's serial is added to it
 #define RESOURCE_TOPIC 2
-#define TIMEOUT_MS 30000
 #define PAUSE_NS OX_SEC // after a change of unknown outcome, each of which makes the model's search longer
-#define RESPONSE(t, api) ((const struct oxk_##api##_response *)(t)->client.call.response)
 
 static uint32_t tenant_roll(struct tenant *t, size_t n)
 {
@@ -19,88 +17,54 @@ static uint32_t tenant_roll(struct tenant *t, size_t n)
 
 // ---- requests
 
-static void send_create(struct tenant *t, const struct rig_broker *b, struct event *e, const char *value)
+static void send_create(struct tenant *t, struct event *e, const char *value)
 {
     struct oxk_create_topics_request_config config = {CONFIG, value};
     struct oxk_create_topics_request_topic topic = {LIVING_TOPIC, 0, 1, .configs = &config, .n_configs = 1};
     topic.num_partitions = e->partitions = 1 + (int)tenant_roll(t, 2);
     e->seen = e->serial;
-    client_call_at(&t->client, b, OX_KAFKA_API_CREATE_TOPICS, 7,
-                   &(struct oxk_create_topics_request){&topic, 1, TIMEOUT_MS, false});
+    kafka_create(&t->client.kafka, &topic, 1);
 }
 
-static void send_delete(struct tenant *t, const struct rig_broker *b)
+static void send_delete(struct kafka_client *c)
 {
     struct oxk_delete_topics_request_topic topic = {.name = LIVING_TOPIC};
-    client_call_at(&t->client, b, OX_KAFKA_API_DELETE_TOPICS, 6,
-                   &(struct oxk_delete_topics_request){&topic, 1, .timeout_ms = TIMEOUT_MS});
+    kafka_send(c, OX_KAFKA_API_DELETE_TOPICS, 6,
+               &(struct oxk_delete_topics_request){&topic, 1, .timeout_ms = KAFKA_TIMEOUT_MS});
 }
 
-static void send_grow(struct tenant *t, const struct rig_broker *b, struct event *e)
+static void send_grow(struct tenant *t, struct event *e)
 {
     e->partitions = OX_MIN(OX_MAX(t->partitions, 1) + 1, MODEL_PARTITIONS_MAX);
     struct oxk_create_partitions_request_topic topic = {.name = LIVING_TOPIC, .count = e->partitions};
-    client_call_at(&t->client, b, OX_KAFKA_API_CREATE_PARTITIONS, 3,
-                   &(struct oxk_create_partitions_request){&topic, 1, TIMEOUT_MS, false});
+    kafka_send(&t->client.kafka, OX_KAFKA_API_CREATE_PARTITIONS, 3,
+               &(struct oxk_create_partitions_request){&topic, 1, KAFKA_TIMEOUT_MS, false});
 }
 
-static void send_configure(struct tenant *t, const struct rig_broker *b, const char *value)
+static void send_configure(struct kafka_client *c, const char *value)
 {
     struct oxk_incremental_alter_configs_request_config config = {CONFIG, 0, value};
     struct oxk_incremental_alter_configs_request_resource resource = {RESOURCE_TOPIC, LIVING_TOPIC, &config, 1};
-    client_call_at(&t->client, b, OX_KAFKA_API_INCREMENTAL_ALTER_CONFIGS, 1,
-                   &(struct oxk_incremental_alter_configs_request){&resource, 1, false});
+    kafka_send(c, OX_KAFKA_API_INCREMENTAL_ALTER_CONFIGS, 1,
+               &(struct oxk_incremental_alter_configs_request){&resource, 1, false});
 }
 
 // It is never repeated, so it needs no sequence number.
-static void send_produce(struct tenant *t, const struct rig_broker *b, const struct event *e)
+static void send_produce(struct kafka_client *c, const struct event *e)
 {
-    struct ox_kbatch header = ox_kbatch_blank(0);
-    OX_CLEANUP(ox_str_fini)
-    struct ox_str plain = {0};
-    header.base_timestamp = (int64_t)ox_wall_ms(t->client.pace.loop);
-    ox_krecord_add(&header, &plain,
-                   &(struct ox_krecord){.timestamp = header.base_timestamp,
-                                        .value = {(const uint8_t *)&e->serial, sizeof e->serial}});
-    OX_CLEANUP(ox_buf_unref)
-    struct ox_buf bytes = ox_kbatch_build(&header, ox_span_of_str(&plain));
-    struct oxk_produce_request_partition partition = {e->partitions, {&bytes, 1}};
-    struct oxk_produce_request_topic topic = {.name = LIVING_TOPIC, .partition_data = &partition, .n_partition_data = 1};
-    client_call_at(&t->client, b, OX_KAFKA_API_PRODUCE, 11,
-                   &(struct oxk_produce_request){NULL, -1, (int32_t)(t->client.timeout_ns / OX_MS), &topic, 1});
+    kafka_produce(
+        c, NULL,
+        &(struct kafka_batch){LIVING_TOPIC, e->partitions, .values = {(const uint8_t *)&e->serial, sizeof e->serial}}, 1);
 }
 
-// The metadata tells the commits apart, because the mirror may lower an offset to the end of its copy.
-static void send_commit(struct tenant *t, const struct rig_broker *b, const struct event *e, const char *value)
-{
-    struct oxk_offset_commit_request_partition offset = {0, e->serial, -1, value};
-    struct oxk_offset_commit_request_topic topic = {.name = LIVING_TOPIC, .partitions = &offset, .n_partitions = 1};
-    client_call_at(
-        &t->client, b, OX_KAFKA_API_OFFSET_COMMIT, 8,
-        &(struct oxk_offset_commit_request){LIVING_GROUP, t->member.generation, t->member.id, NULL, -1, &topic, 1});
-}
-
-static void send_look(struct tenant *t, const struct rig_broker *b, bool creates)
-{
-    struct oxk_metadata_request_topic topic = {.name = LIVING_TOPIC};
-    client_call_at(&t->client, b, OX_KAFKA_API_METADATA, 12,
-                   &(struct oxk_metadata_request){.topics = &topic, .n_topics = 1, .allow_auto_topic_creation = creates});
-}
-
-static void send_describe(struct tenant *t, const struct rig_broker *b)
+static void send_describe(struct kafka_client *c)
 {
     struct oxk_describe_configs_request_resource resource = {RESOURCE_TOPIC, LIVING_TOPIC, (const char *[]){CONFIG}, 1};
-    client_call_at(&t->client, b, OX_KAFKA_API_DESCRIBE_CONFIGS, 4,
-                   &(struct oxk_describe_configs_request){.resources = &resource, .n_resources = 1});
+    kafka_send(c, OX_KAFKA_API_DESCRIBE_CONFIGS, 4,
+               &(struct oxk_describe_configs_request){.resources = &resource, .n_resources = 1});
 }
 
-static void send_resume(struct tenant *t, const struct rig_broker *b)
-{
-    struct oxk_offset_fetch_request_topic topic = {LIVING_TOPIC, (int32_t[]){0}, 1};
-    client_call_at(&t->client, b, OX_KAFKA_API_OFFSET_FETCH, 7,
-                   &(struct oxk_offset_fetch_request){.group_id = LIVING_GROUP, .topics = &topic, .n_topics = 1});
-}
-
+// A commit's metadata tells the commits apart, because the mirror may lower an offset to the end of its copy.
 struct event *tenant_send(struct tenant *t, struct rig_broker *b, enum event_kind kind)
 {
     struct event *e = t->event = life_add_event(t->client.run, kind, t->client.direct);
@@ -111,16 +75,18 @@ struct event *tenant_send(struct tenant *t, struct rig_broker *b, enum event_kin
         b = t->leaders[e->partitions] ? t->leaders[e->partitions] : b;
     }
     t->broker = b;
+    struct kafka_client *c = client_at(&t->client, b);
+    struct kafka_offset offset = {LIVING_GROUP, LIVING_TOPIC, 0, e->serial, value};
     switch ((int)kind) {
-    case EVENT_CREATE: send_create(t, b, e, value); break;
-    case EVENT_DELETE: send_delete(t, b); break;
-    case EVENT_GROW: send_grow(t, b, e); break;
-    case EVENT_CONFIGURE: send_configure(t, b, value); break;
-    case EVENT_PRODUCE: send_produce(t, b, e); break;
-    case EVENT_COMMIT: send_commit(t, b, e, value); break;
-    case EVENT_DESCRIBE: send_describe(t, b); break;
-    case EVENT_RESUME: send_resume(t, b); break;
-    default: send_look(t, b, false);
+    case EVENT_CREATE: send_create(t, e, value); break;
+    case EVENT_DELETE: send_delete(c); break;
+    case EVENT_GROW: send_grow(t, e); break;
+    case EVENT_CONFIGURE: send_configure(c, value); break;
+    case EVENT_PRODUCE: send_produce(c, e); break;
+    case EVENT_COMMIT: kafka_commit_offset(c, offset, t->member.generation, t->member.id); break;
+    case EVENT_DESCRIBE: send_describe(c); break;
+    case EVENT_RESUME: kafka_fetch_offset(c, offset, false); break;
+    default: kafka_describe(c, 12, LIVING_TOPIC, false);
     }
     return e;
 }
@@ -132,7 +98,7 @@ static void tenant_create_by_use(struct tenant *t, struct rig_broker *b)
     t->event = life_add_event(t->client.run, EVENT_LOOK, t->client.direct);
     t->broker = b;
     t->paused_until_ns = cutover_now(t->client.run) + PAUSE_NS;
-    send_look(t, b, true);
+    kafka_describe(client_at(&t->client, b), 12, LIVING_TOPIC, true);
 }
 
 // ---- answers
@@ -147,7 +113,7 @@ static int serial_of(const char *value)
 
 static void take_look(struct tenant *t, struct event *e)
 {
-    const struct oxk_metadata_response *m = RESPONSE(t, metadata);
+    const struct oxk_metadata_response *m = KAFKA_RESPONSE(&t->client.kafka, metadata);
     OX_ASSERT(m->topics->n_partitions <= MODEL_PARTITIONS_MAX);
     e->id = life_number_id(t->client.run, m->topics->topic_id);
     e->partitions = t->partitions = (int)m->topics->n_partitions;
@@ -159,15 +125,15 @@ static void take_look(struct tenant *t, struct event *e)
 static void tenant_take(struct tenant *t, struct event *e)
 {
     if (e->kind == EVENT_CREATE)
-        e->id = life_number_id(t->client.run, RESPONSE(t, create_topics)->topics->topic_id);
+        e->id = life_number_id(t->client.run, KAFKA_RESPONSE(&t->client.kafka, create_topics)->topics->topic_id);
     else if (e->kind == EVENT_PRODUCE)
-        e->offset = RESPONSE(t, produce)->responses->partition_responses->base_offset;
+        e->offset = kafka_offset(&t->client.kafka);
     else if (e->kind == EVENT_LOOK)
         take_look(t, e);
     else if (e->kind == EVENT_DESCRIBE)
-        e->seen = serial_of(RESPONSE(t, describe_configs)->results->configs->value);
+        e->seen = serial_of(KAFKA_RESPONSE(&t->client.kafka, describe_configs)->results->configs->value);
     else if (e->kind == EVENT_RESUME)
-        e->seen = serial_of(RESPONSE(t, offset_fetch)->topics->partitions->metadata);
+        e->seen = serial_of(KAFKA_RESPONSE(&t->client.kafka, offset_fetch)->topics->partitions->metadata);
     t->done |= 1U << e->kind;
 }
 
@@ -189,7 +155,7 @@ static enum outcome event_judge(struct cutover *run, const struct event *e, int 
         return OUTCOME_PRESENT;
     if (e->kind == EVENT_COMMIT && outdated)
         return OUTCOME_VOID;
-    if (!error_is_retriable(error))
+    if (!kafka_error_is_retriable(error))
         rig_violation(run->rig, "event %d (%s) fails with %s", e->serial, event_names[e->kind], ox_kafka_error_name(error));
     return OUTCOME_UNKNOWN;
 }
@@ -277,7 +243,7 @@ static void tenant_act(struct client *c)
 bool tenant_change(struct tenant *t)
 {
     t->poised = false;
-    if (ox_op_pending(&t->client.call.op))
+    if (ox_op_pending(&t->client.kafka.call.op))
         return false;
     enum event_kind kind = (enum event_kind)tenant_roll(t, EVENT_CONFIGURE + 1);
     tenant_send(t, client_any_broker(&t->client), kind);

@@ -23,7 +23,7 @@ static void transactor_fail(struct transactor *t, int error)
                       ox_kafka_error_name(error));
     if (t->step == TXN_END && t->attempts == 1 && !run->source_lost)
         transactor_current(t)->fate = NOT_COMMITTED;
-    producer_reset(&t->producer, -1, -1);
+    producer_reset(&t->producer);
     t->step = TXN_INIT;
 }
 
@@ -37,7 +37,7 @@ static void transactor_begin(struct transactor *t)
     t->commits = rig_roll(run->rig, 5);
     t->batches_left = TOPICS + rig_roll(run->rig, 4);
     t->attempts = 0;
-    t->step = t->producer.version_2 ? TXN_PRODUCE : TXN_ADD_PARTITIONS;
+    t->step = t->producer.state.version_2 ? TXN_PRODUCE : TXN_ADD_PARTITIONS;
     cutover_note(run, "transaction %d begins, and will %s", t->count - 1, t->commits ? "commit" : "abort");
 }
 
@@ -53,15 +53,14 @@ static void transactor_produce(struct transactor *t)
     if (producer_is_idle(p) && p->error)
         transactor_fail(t, p->error);
     else if (producer_is_idle(p) && !t->batches_left)
-        t->step = !transactor_current(t)->has_offset ? TXN_END : p->version_2 ? TXN_COMMIT_OFFSET : TXN_ADD_OFFSETS;
+        t->step = !transactor_current(t)->has_offset ? TXN_END
+                  : p->state.version_2               ? TXN_COMMIT_OFFSET
+                                                     : TXN_ADD_OFFSETS;
 }
 
 static void transactor_end(struct transactor *t)
 {
-    struct producer *p = &t->producer;
-    if (!client_call(&p->client, ROLE_TRANSACTION, OX_KAFKA_API_END_TXN, 4 + p->version_2,
-                     &(struct oxk_end_txn_request){TRANSACTIONAL_ID, p->id, p->epoch, t->commits}))
-        return;
+    kafka_end_transaction(&t->producer.client.kafka, &t->producer.state, t->commits);
     t->attempts++;
     transactor_current(t)->fate = t->commits ? IN_DOUBT : NOT_COMMITTED;
 }
@@ -77,52 +76,39 @@ static void transactor_check_offset(const struct transactor *t, int64_t offset)
 static void transactor_act(struct client *c)
 {
     struct transactor *t = OF_CLIENT(c);
-    struct producer *p = &t->producer;
-    int32_t indexes[TOPIC_PARTITIONS] = {0, 1};
-    struct oxk_add_partitions_to_txn_request_topic all[] = {{"a", indexes, TOPIC_PARTITIONS},
-                                                            {"b", indexes, TOPIC_PARTITIONS}};
-    struct oxk_txn_offset_commit_request_partition offset = {TRANSACTION_OFFSET_PARTITION % TOPIC_PARTITIONS,
-                                                             t->count - 1, -1, ""};
-    struct oxk_txn_offset_commit_request_topic topic = {TOPIC_OF(TRANSACTION_OFFSET_PARTITION), &offset, 1};
-    struct oxk_offset_fetch_request_topic fetch = {topic.name, &offset.partition_index, 1};
+    const struct kafka_producer *p = &t->producer.state;
+    struct kafka_offset offset = {c->group, TOPIC_OF(TRANSACTION_OFFSET_PARTITION),
+                                  TRANSACTION_OFFSET_PARTITION % TOPIC_PARTITIONS, .offset = t->count - 1};
+    bool is_for_group = t->step == TXN_READ_OFFSET || t->step == TXN_COMMIT_OFFSET;
+    if (t->step != TXN_BEGIN && t->step != TXN_PRODUCE && !client_aim(c, is_for_group ? ROLE_GROUP : ROLE_TRANSACTION))
+        return;
     switch (t->step) {
-    case TXN_INIT:
-        client_call(c, ROLE_TRANSACTION, OX_KAFKA_API_INIT_PRODUCER_ID, 4 + p->version_2,
-                    &(struct oxk_init_producer_id_request){TRANSACTIONAL_ID, TIMEOUT_MS, -1, -1, false, false});
-        break;
-    case TXN_READ_OFFSET:
-        client_call(c, ROLE_GROUP, OX_KAFKA_API_OFFSET_FETCH, 7,
-                    &(struct oxk_offset_fetch_request){c->group, &fetch, 1, .require_stable = true});
-        break;
+    case TXN_INIT: kafka_init_producer(&c->kafka, p); break;
+    case TXN_READ_OFFSET: kafka_fetch_offset(&c->kafka, offset, true); break;
     case TXN_BEGIN:
         if (!c->run->finishing)
             transactor_begin(t);
         break;
     case TXN_ADD_PARTITIONS:
-        client_call(c, ROLE_TRANSACTION, OX_KAFKA_API_ADD_PARTITIONS_TO_TXN, 3,
-                    &(struct oxk_add_partitions_to_txn_request){NULL, 0, TRANSACTIONAL_ID, p->id, p->epoch, all, TOPICS});
+        kafka_add_partitions(&c->kafka, p, (const char *[]){"a", "b"}, TOPICS, TOPIC_PARTITIONS);
         break;
     case TXN_PRODUCE: transactor_produce(t); break;
-    case TXN_ADD_OFFSETS:
-        client_call(c, ROLE_TRANSACTION, OX_KAFKA_API_ADD_OFFSETS_TO_TXN, 3,
-                    &(struct oxk_add_offsets_to_txn_request){TRANSACTIONAL_ID, p->id, p->epoch, c->group});
-        break;
-    case TXN_COMMIT_OFFSET:
-        client_call(c, ROLE_GROUP, OX_KAFKA_API_TXN_OFFSET_COMMIT, 4 + p->version_2,
-                    &(struct oxk_txn_offset_commit_request){TRANSACTIONAL_ID, c->group, p->id, p->epoch, -1, "", NULL,
-                                                            &topic, 1});
-        break;
+    case TXN_ADD_OFFSETS: kafka_add_offsets(&c->kafka, p, c->group); break;
+    case TXN_COMMIT_OFFSET: kafka_commit_in_transaction(&c->kafka, p, offset); break;
     case TXN_END: transactor_end(t); break;
     }
+}
+
+static void transactor_take_id(struct transactor *t)
+{
+    producer_reset(&t->producer);
+    kafka_take_id(&t->producer.client.kafka, &t->producer.state);
 }
 
 static void transactor_answered(struct client *c, int error)
 {
     struct transactor *t = OF_CLIENT(c);
-    const struct oxk_init_producer_id_response *init = c->call.response;
-    const struct oxk_end_txn_response *end = c->call.response;
-    const struct oxk_offset_fetch_response *fetched = c->call.response;
-    if (error_is_retriable(error)) {
+    if (kafka_error_is_retriable(error)) {
         t->init_in_doubt |= t->step == TXN_INIT && error != OX_KAFKA_CONCURRENT_TRANSACTIONS;
     } else if (error) {
         transactor_fail(t, error);
@@ -132,15 +118,15 @@ static void transactor_answered(struct client *c, int error)
             t->committed = t->count - 1;
             c->progress++;
         }
-        if (t->producer.version_2)
-            producer_reset(&t->producer, end->producer_id, end->producer_epoch);
+        if (t->producer.state.version_2)
+            transactor_take_id(t);
         t->init_in_doubt = false;
         t->step = TXN_READ_OFFSET;
     } else {
         if (t->step == TXN_INIT)
-            producer_reset(&t->producer, init->producer_id, init->producer_epoch);
+            transactor_take_id(t);
         if (t->step == TXN_READ_OFFSET)
-            transactor_check_offset(t, fetched->topics->partitions->committed_offset);
+            transactor_check_offset(t, kafka_offset(&c->kafka));
         t->step++;
     }
 }
@@ -148,9 +134,8 @@ static void transactor_answered(struct client *c, int error)
 void transactor_start(struct transactor *t, struct cutover *run, bool version_2, const char *group)
 {
     t->producer = (struct producer){.client = {.group = group, .act = transactor_act, .answered = transactor_answered},
-                                    .idempotent = true,
-                                    .version_2 = version_2,
-                                    .transactional_id = TRANSACTIONAL_ID};
+                                    .state = {-1, -1, TRANSACTIONAL_ID, TIMEOUT_MS, version_2},
+                                    .idempotent = true};
     t->committed = -1;
     producer_open(&t->producer, run);
 }

@@ -2,6 +2,7 @@
 #ifndef TESTS_SIM_DISASTER_DISASTER_INT_H
 #define TESTS_SIM_DISASTER_DISASTER_INT_H
 
+#include "../kafka_client.h"
 #include "client/http/call.h"
 #include "disaster.h"
 #include "ledger/fast_writes.h"
@@ -12,8 +13,7 @@
 
 struct transaction {
     bool is_used; // the run has tried to begin one
-    int64_t producer_id;
-    int16_t epoch;
+    struct kafka_producer producer;
     struct item *open; // NULL, or a record of the transaction that is to be ended
 };
 

@@ -3,43 +3,43 @@
 #include <string.h>
 
 #include "caller.h"
-#include "wire/records/batch.h"
 
-#define READ_COMMITTED 1
+static uint64_t run_timeout_ns(const struct run *run)
+{
+    return run->calm ? 5 * CLIENT_TIMEOUT_NS : run->client_timeout_ns;
+}
+
+struct caller caller_open(struct run *run)
+{
+    struct caller c = {.run = run};
+    kafka_open(&c.kafka, run->rig, run_timeout_ns(run));
+    return c;
+}
 
 void caller_disconnect(struct caller *c)
 {
     struct ox_op op;
-    ox_kafka_call_fini(&c->call);
-    if (!c->client)
-        return;
-    ox_op_init(&op, ox_sim_loop(c->run->rig->outside), ox_sim_done, "kafka.close");
-    ox_kafka_client_close(c->client, &op);
-    run_wait(c->run, &op);
-    c->client = NULL;
+    ox_kafka_call_fini(&c->kafka.call);
+    ox_op_init(&op, ox_sim_loop(c->kafka.node), ox_sim_done, "kafka.close");
+    if (kafka_disconnect(&c->kafka, &op))
+        run_wait(c->run, &op);
 }
 
-const void *caller_ask(struct caller *c, enum ox_kafka_api_key key, int version, const void *request)
+int caller_wait(struct caller *c)
 {
-    struct rig *r = c->run->rig;
-    if (!c->client)
-        c->client = ox_kafka_client_new(ox_sim_net(r->outside), ox_sim_node_name(r->brokers[c->broker].node), 9092, "sim");
-    ox_op_init(&c->call.op, ox_sim_loop(r->outside), ox_sim_done, "kafka.call");
-    c->call.key = key;
-    c->call.version = (int16_t)version;
-    c->call.timeout_ns = c->run->calm ? 5 * CLIENT_TIMEOUT_NS : c->run->client_timeout_ns;
-    ox_kafka_call(c->client, &c->call, request);
-    return run_wait(c->run, &c->call.op) == OX_OK ? c->call.response : NULL;
+    run_wait(c->run, &c->kafka.call.op);
+    c->kafka.timeout_ns = run_timeout_ns(c->run); // the wait may have ended a freeze
+    return kafka_error(&c->kafka);
 }
 
 bool caller_try(struct caller *c, bool (*attempt)(struct caller *c, void *ctx), void *ctx)
 {
     struct rig *r = c->run->rig;
     for (size_t tries = 0; tries < 2 * r->count && !r->violation[0]; tries++) {
-        if (!r->brokers[c->broker].frozen && attempt(c, ctx)) // a simulated connect would wait until it thaws
+        if (!r->brokers[c->kafka.broker].frozen && attempt(c, ctx)) // a simulated connect would wait until it thaws
             return true;
         caller_disconnect(c);
-        c->broker = (c->broker + 1) % r->count;
+        kafka_next_broker(&c->kafka);
         rig_run(r, 100 * OX_MS);
     }
     return false;
@@ -47,13 +47,12 @@ bool caller_try(struct caller *c, bool (*attempt)(struct caller *c, void *ctx), 
 
 static bool attempt_create(struct caller *c, void *ctx)
 {
-    struct oxk_create_topics_request_config compact[] = {{"cleanup.policy", "compact"}, {"min.cleanable.dirty.ratio", "0"}};
-    struct oxk_create_topics_request_topic topics[] = {{item_topic(ITEM_RECORD), 1, .replication_factor = 1},
-                                                       {item_topic(ITEM_COMPACTED_RECORD), 1, .replication_factor = 1,
-                                                        .configs = compact, .n_configs = OX_COUNT(compact)}};
+    struct oxk_create_topics_request_topic topics[] = {kafka_topic(item_topic(ITEM_RECORD), 1, false),
+                                                       kafka_topic(item_topic(ITEM_COMPACTED_RECORD), 1, true)};
     (void)ctx;
-    const struct oxk_create_topics_response *response =
-        caller_ask(c, OX_KAFKA_API_CREATE_TOPICS, 7, &(struct oxk_create_topics_request){topics, 2, 30000, false});
+    kafka_create(&c->kafka, topics, OX_COUNT(topics));
+    caller_wait(c);
+    const struct oxk_create_topics_response *response = KAFKA_RESPONSE(&c->kafka, create_topics);
     for (size_t i = 0; response && i < response->n_topics; i++)
         if (response->topics[i].error_code && response->topics[i].error_code != OX_KAFKA_TOPIC_ALREADY_EXISTS)
             return false;
@@ -62,7 +61,7 @@ static bool attempt_create(struct caller *c, void *ctx)
 
 bool kafka_create_topics(struct run *run)
 {
-    struct caller c = {.run = run};
+    struct caller c = caller_open(run);
     bool done = caller_try(&c, attempt_create, NULL);
     caller_disconnect(&c);
     return done;
@@ -72,19 +71,19 @@ bool kafka_create_topics(struct run *run)
 static bool attempt_delete(struct caller *c, void *ctx)
 {
     struct rig *r = c->run->rig;
-    if (!rig_serving(&r->brokers[c->broker]))
+    if (!rig_serving(&r->brokers[c->kafka.broker]))
         return false;
-    const struct oxk_delete_topics_response *response =
-        caller_ask(c, OX_KAFKA_API_DELETE_TOPICS, 5, &(struct oxk_delete_topics_request){NULL, 0, ctx, 1, 30000});
-    for (size_t i = 0; !response && i < r->count; i++)
+    kafka_send(&c->kafka, OX_KAFKA_API_DELETE_TOPICS, 5,
+               &(struct oxk_delete_topics_request){NULL, 0, ctx, 1, KAFKA_TIMEOUT_MS});
+    int error = caller_wait(c);
+    for (size_t i = 0; !c->kafka.call.response && i < r->count; i++)
         rig_kill(&r->brokers[i]);
-    return response &&
-           (!response->responses->error_code || response->responses->error_code == OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION);
+    return !error || error == OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
 }
 
 bool kafka_settle_topics(struct run *run)
 {
-    struct caller c = {.run = run};
+    struct caller c = caller_open(run);
     if (run->deleting && caller_try(&c, attempt_delete, (void *)&run->deleting) && kafka_create_topics(run)) {
         run_note(run, "create %s again", run->deleting);
         run->deleting = NULL;
@@ -95,7 +94,7 @@ bool kafka_settle_topics(struct run *run)
 
 bool kafka_delete_topic(struct run *run, enum item_kind kind)
 {
-    struct caller c = {.run = run};
+    struct caller c = caller_open(run);
     if (!kafka_settle_topics(run))
         return false;
     model_delete_topic(&run->model, kind);
@@ -110,57 +109,39 @@ bool kafka_delete_topic(struct run *run, enum item_kind kind)
 bool caller_produce(struct caller *c, void *ctx)
 {
     struct item *item = ctx;
-    struct ox_kbatch header = ox_kbatch_blank(0);
-    struct ox_str plain = {0};
     struct ox_span marker = {(const uint8_t *)item->marker, strlen(item->marker)};
-    int64_t now_ms = (int64_t)ox_wall_ms(ox_sim_loop(c->run->rig->outside));
-    if (item->partner) {
-        header.attributes |= OX_KBATCH_TRANSACTIONAL;
-        header.producer_id = c->run->transaction.producer_id;
-        header.producer_epoch = c->run->transaction.epoch;
-        header.base_sequence = 0;
-    }
-    ox_krecord_add(&header, &plain, &(struct ox_krecord){.timestamp = now_ms, .key = marker, .value = marker});
-    struct ox_buf batch = ox_kbatch_build(&header, ox_span_of_str(&plain));
-    struct oxk_produce_request_partition partition = {0, {&batch, 1}};
-    struct oxk_produce_request_topic topic = {
-        .name = item_topic(item->kind), .partition_data = &partition, .n_partition_data = 1};
-    struct oxk_produce_request request = {item->partner ? TRANSACTIONAL_ID : NULL, -1, 30000, &topic, 1};
-    const struct oxk_produce_response *response = caller_ask(c, OX_KAFKA_API_PRODUCE, 11, &request);
-    ox_buf_unref(&batch);
-    ox_str_fini(&plain);
-    if (!response || response->responses->partition_responses->error_code)
+    kafka_produce(&c->kafka, item->partner ? &c->run->transaction.producer : NULL,
+                  &(struct kafka_batch){item_topic(item->kind), .key = marker, .values = marker}, 1);
+    if (caller_wait(c))
         return false;
-    item->position[0] = response->responses->partition_responses->base_offset;
+    item->position[0] = kafka_offset(&c->kafka);
     return true;
 }
 
-static bool caller_find_coordinator(struct caller *c, const char *group)
+bool caller_find_coordinator(struct caller *c, const char *key, bool is_transactional)
 {
-    return caller_ask(c, OX_KAFKA_API_FIND_COORDINATOR, 3, &(struct oxk_find_coordinator_request){group, 0, NULL, 0});
-}
-
-static int64_t item_offset(const struct item *item)
-{
-    return item->in_empty_topic ? 0 : 1;
+    kafka_find_coordinator(&c->kafka, key, is_transactional);
+    return caller_wait(c) != OX_KAFKA_NETWORK_EXCEPTION;
 }
 
 // The group is named after the marker.
+static struct kafka_offset item_offset(const struct item *item)
+{
+    return (struct kafka_offset){item->marker, item_topic(ITEM_RECORD), .offset = item->in_empty_topic ? 0 : 1};
+}
+
 static bool attempt_commit(struct caller *c, void *ctx)
 {
-    const struct item *item = ctx;
-    struct oxk_offset_commit_request_partition partition = {0, item_offset(item), -1, ""};
-    struct oxk_offset_commit_request_topic topic = {
-        .name = item_topic(ITEM_RECORD), .partitions = &partition, .n_partitions = 1};
-    struct oxk_offset_commit_request request = {item->marker, -1, "", NULL, -1, &topic, 1};
-    const struct oxk_offset_commit_response *response =
-        caller_find_coordinator(c, item->marker) ? caller_ask(c, OX_KAFKA_API_OFFSET_COMMIT, 8, &request) : NULL;
-    return response && !response->topics->partitions->error_code;
+    struct kafka_offset offset = item_offset(ctx);
+    if (!caller_find_coordinator(c, offset.group, false))
+        return false;
+    kafka_commit_offset(&c->kafka, offset, -1, "");
+    return !caller_wait(c);
 }
 
 void kafka_write(struct run *run, struct item *items, size_t count)
 {
-    struct caller c = {.run = run};
+    struct caller c = caller_open(run);
     if (!kafka_settle_topics(run))
         return;
     for (size_t i = 0; i < count && (i == 0 || items[i - 1].acknowledged); i++)
@@ -170,88 +151,53 @@ void kafka_write(struct run *run, struct item *items, size_t count)
 
 static bool attempt_fetch_offset(struct caller *c, void *ctx)
 {
-    const struct item *item = ctx;
-    struct oxk_offset_fetch_request_topic topic = {item_topic(ITEM_RECORD), (int32_t[]){0}, 1};
-    struct oxk_offset_fetch_request request = {item->marker, &topic, 1, .require_stable = false};
-    const struct oxk_offset_fetch_response *response =
-        caller_find_coordinator(c, item->marker) ? caller_ask(c, OX_KAFKA_API_OFFSET_FETCH, 7, &request) : NULL;
-    return response && !response->error_code && response->topics->partitions->committed_offset == item_offset(item);
+    struct kafka_offset offset = item_offset(ctx);
+    if (!caller_find_coordinator(c, offset.group, false))
+        return false;
+    kafka_fetch_offset(&c->kafka, offset, false);
+    return !caller_wait(c) && kafka_offset(&c->kafka) == offset.offset;
 }
 
 struct reader {
     enum item_kind kind;
-    struct oxk_fetch_request_partition position;
+    struct kafka_reader position;
 };
 
-// As in Kafka's consumer, an aborted transaction lasts from its first offset to its producer's next abort marker.
-static bool reader_skips(const struct oxk_fetch_response_partition *p, const struct ox_kbatch *b)
+static void reader_take(struct caller *c, struct reader *reader)
 {
-    struct ox_kmarker marker;
-    bool is_marker = ox_kmarker_parse(b, &marker), is_aborted = false;
-    for (size_t i = 0; i < p->n_aborted_transactions; i++) {
-        struct oxk_fetch_response_aborted_transaction *aborted = &p->aborted_transactions[i];
-        if (aborted->producer_id != b->producer_id || aborted->first_offset >= ox_kbatch_end(b))
+    while (kafka_next_batch(&c->kafka, &reader->position)) {
+        struct ox_kbatch *b = &reader->position.batch;
+        if (reader->position.is_aborted || (b->attributes & OX_KBATCH_CONTROL))
             continue;
-        is_aborted = true;
-        if (is_marker && !marker.commit)
-            aborted->first_offset = INT64_MAX;
+        for (struct ox_krecord record; ox_krecord_next(b, &b->records, &record);)
+            clients_saw(c->run, reader->kind, record.value.data, record.value.len,
+                        (int64_t[]){b->base_offset + record.offset_delta, -1});
     }
-    return is_marker || (is_aborted && (b->attributes & OX_KBATCH_TRANSACTIONAL));
-}
-
-static void reader_take(struct run *run, struct reader *reader, const struct oxk_fetch_response_partition *p)
-{
-    struct ox_span rest = ox_span_of_buf(p->records.parts[0]);
-    struct ox_kbatch b;
-    while (rest.len > 0 && ox_kbatch_parse(rest, &b) == OX_OK) {
-        rest = (struct ox_span){b.records.data + b.records.len, rest.len - OX_KBATCH_HEADER_BYTES - b.records.len};
-        reader->position.fetch_offset = ox_kbatch_end(&b);
-        if (reader_skips(p, &b))
-            continue;
-        for (struct ox_krecord record; b.records.len > 0 && ox_krecord_next(&b, &b.records, &record);)
-            clients_saw(run, reader->kind, record.value.data, record.value.len,
-                        (int64_t[]){b.base_offset + record.offset_delta, -1});
-    }
-}
-
-static void reader_reset(struct caller *c, struct reader *reader)
-{
-    struct oxk_list_offsets_request_partition earliest = {0, -1, -2};
-    struct oxk_list_offsets_request_topic topic = {item_topic(reader->kind), &earliest, 1};
-    const struct oxk_list_offsets_response *response =
-        caller_ask(c, OX_KAFKA_API_LIST_OFFSETS, 7, &(struct oxk_list_offsets_request){-1, 0, &topic, 1, 0});
-    if (response && !response->topics->partitions->error_code)
-        reader->position.fetch_offset = OX_MAX(reader->position.fetch_offset, response->topics->partitions->offset);
 }
 
 // True if the position has advanced. Like a consumer, it continues at the log's start if it is before that.
 static bool attempt_fetch(struct caller *c, void *ctx)
 {
     struct reader *reader = ctx;
-    int64_t before = reader->position.fetch_offset;
-    struct oxk_fetch_request request = OX_KAFKA_DEFAULTS(oxk_fetch_request);
-    struct oxk_fetch_request_topic topic = {
-        .topic = item_topic(reader->kind), .partitions = &reader->position, .n_partitions = 1};
-    request.topics = &topic;
-    request.n_topics = 1;
-    request.isolation_level = READ_COMMITTED;
-    const struct oxk_fetch_response *response = caller_ask(c, OX_KAFKA_API_FETCH, 12, &request);
-    const struct oxk_fetch_response_partition *p = response ? response->responses->partitions : NULL;
-    if (p && c->run->rig->verbose)
-        fprintf(stderr, "<<< fetch at %lld: %s, end %lld\n", (long long)before, ox_kafka_error_name(p->error_code),
-                (long long)p->high_watermark);
-    if (p && p->records.parts)
-        reader_take(c->run, reader, p);
-    if (p && p->error_code == OX_KAFKA_OFFSET_OUT_OF_RANGE)
-        reader_reset(c, reader);
-    return reader->position.fetch_offset > before;
+    int64_t before = reader->position.offset;
+    kafka_fetch(&c->kafka, &reader->position);
+    int error = caller_wait(c);
+    if (c->kafka.call.response && c->run->rig->verbose)
+        fprintf(stderr, "<<< fetch at %lld: %s, end %lld\n", (long long)before, ox_kafka_error_name(error),
+                (long long)kafka_fetched(&c->kafka)->high_watermark);
+    reader_take(c, reader);
+    if (error == OX_KAFKA_OFFSET_OUT_OF_RANGE) {
+        kafka_list_offset(&c->kafka, reader->position.topic, KAFKA_EARLIEST);
+        if (!caller_wait(c))
+            reader->position.offset = OX_MAX(before, kafka_offset(&c->kafka));
+    }
+    return reader->position.offset > before;
 }
 
 void kafka_read(struct run *run, enum item_kind kind)
 {
-    struct caller c = {.run = run};
-    struct reader reader = {kind, OX_KAFKA_DEFAULTS(oxk_fetch_request_partition)};
-    reader.position.partition_max_bytes = 1 << 20;
+    struct caller c = caller_open(run);
+    struct reader reader = {kind, {item_topic(kind), .read_committed = true}};
     for (const struct item *item; (item = clients_missing(run, kind));) {
         struct item wanted = *item;
         if (!(kind == ITEM_OFFSET ? caller_try(&c, attempt_fetch_offset, &wanted) : caller_try(&c, attempt_fetch, &reader)))

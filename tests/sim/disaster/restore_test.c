@@ -14,7 +14,6 @@
 #include "ledger/bucket/core/place_int.h"
 #include "ledger/bucket/rebuild.h"
 #include "mledger/format/loss_time.h"
-#include "wire/records/batch.h"
 
 #define TOPICS "persistent/" RIG_NS "/"
 #define LEDGER_ENTRIES 5
@@ -292,26 +291,16 @@ static void test_offsets_stay_skipped_with_a_backup_from_before_a_give_up(void *
 // The offset at which a Kafka consumer gets an item of the topic "records".
 static int64_t fetch_offset_of(struct run *run, const struct item *item)
 {
-    struct caller c = {.run = run};
-    struct oxk_list_offsets_request_topic listed = {"records", &(struct oxk_list_offsets_request_partition){0, -1, -2}, 1};
-    const struct oxk_list_offsets_response *earliest =
-        caller_ask(&c, OX_KAFKA_API_LIST_OFFSETS, 7, &(struct oxk_list_offsets_request){-1, 0, &listed, 1, 0});
-    assert_non_null(earliest);
-    struct oxk_fetch_request_partition position = OX_KAFKA_DEFAULTS(oxk_fetch_request_partition);
-    struct oxk_fetch_request request = OX_KAFKA_DEFAULTS(oxk_fetch_request);
-    request.topics = &(struct oxk_fetch_request_topic){.topic = "records", .partitions = &position, .n_partitions = 1};
-    request.n_topics = 1;
-    position.fetch_offset = earliest->topics->partitions->offset;
-    position.partition_max_bytes = 1;
-    struct ox_kbatch b;
+    struct caller c = caller_open(run);
+    kafka_list_offset(&c.kafka, "records", KAFKA_EARLIEST);
+    assert_int_equal(caller_wait(&c), 0);
+    struct kafka_reader reader = {"records", .offset = kafka_offset(&c.kafka), .bytes_max = 1};
     do {
-        const struct oxk_fetch_response *response = caller_ask(&c, OX_KAFKA_API_FETCH, 12, &request);
-        OX_ASSERT(response && response->responses->partitions->records.parts);
-        assert_int_equal(ox_kbatch_parse(ox_span_of_buf(response->responses->partitions->records.parts[0]), &b), OX_OK);
-        position.fetch_offset = ox_kbatch_end(&b);
-    } while (!memmem(b.records.data, b.records.len, item->marker, strlen(item->marker)));
+        kafka_fetch(&c.kafka, &reader);
+        assert_true(!caller_wait(&c) && kafka_next_batch(&c.kafka, &reader));
+    } while (!memmem(reader.batch.records.data, reader.batch.records.len, item->marker, strlen(item->marker)));
     caller_disconnect(&c);
-    return b.base_offset;
+    return reader.batch.base_offset;
 }
 
 // Writes a Pulsar message to that topic. Its position is its Kafka offset.

@@ -5,38 +5,33 @@
 
 static bool attempt_init(struct caller *c, void *ctx)
 {
-    struct transaction *t = ctx;
-    struct oxk_init_producer_id_request request = {TRANSACTIONAL_ID, TIMEOUT_MS, -1, -1, false, false};
-    if (!caller_ask(c, OX_KAFKA_API_FIND_COORDINATOR, 3, &(struct oxk_find_coordinator_request){TRANSACTIONAL_ID, 1, NULL, 0}))
+    struct kafka_producer fresh = {-1, -1, TRANSACTIONAL_ID, TIMEOUT_MS, false};
+    if (!caller_find_coordinator(c, TRANSACTIONAL_ID, true))
         return false;
-    const struct oxk_init_producer_id_response *response = caller_ask(c, OX_KAFKA_API_INIT_PRODUCER_ID, 4, &request);
-    if (!response || response->error_code)
+    kafka_init_producer(&c->kafka, &fresh);
+    if (caller_wait(c))
         return false;
-    t->producer_id = response->producer_id;
-    t->epoch = response->producer_epoch;
+    kafka_take_id(&c->kafka, &fresh);
+    ((struct transaction *)ctx)->producer = fresh;
     return true;
 }
 
 static bool attempt_add_partition(struct caller *c, void *ctx)
 {
     const struct item *item = ctx;
-    const struct transaction *t = &c->run->transaction;
-    struct oxk_add_partitions_to_txn_request_topic topic = {item_topic(item->kind), (int32_t[]){0}, 1};
-    struct oxk_add_partitions_to_txn_request request = {NULL, 0, TRANSACTIONAL_ID, t->producer_id, t->epoch, &topic, 1};
-    const struct oxk_add_partitions_to_txn_response *response =
-        caller_ask(c, OX_KAFKA_API_ADD_PARTITIONS_TO_TXN, 3, &request);
-    return response && !response->results_by_topic_v3_and_below->results_by_partition->partition_error_code;
+    kafka_add_partitions(&c->kafka, &c->run->transaction.producer, (const char *[]){item_topic(item->kind)}, 1, 1);
+    return !caller_wait(c);
 }
 
 static bool attempt_end(struct caller *c, void *ctx)
 {
-    const struct oxk_end_txn_response *response = caller_ask(c, OX_KAFKA_API_END_TXN, 3, ctx);
-    return response && !response->error_code;
+    kafka_end_transaction(&c->kafka, &c->run->transaction.producer, *(const bool *)ctx);
+    return !caller_wait(c);
 }
 
 bool transaction_begin(struct run *run)
 {
-    struct caller c = {.run = run};
+    struct caller c = caller_open(run);
     struct item *items = model_add(&run->model, ITEM_RECORD);
     items[0].partner = model_add(&run->model, ITEM_COMPACTED_RECORD);
     items[1].partner = items;
@@ -53,11 +48,10 @@ bool transaction_begin(struct run *run)
 
 bool transaction_end(struct run *run, bool commit)
 {
-    struct caller c = {.run = run};
+    struct caller c = caller_open(run);
     struct transaction *t = &run->transaction;
     t->open->may_commit = t->open->partner->may_commit = commit;
-    bool done =
-        caller_try(&c, attempt_end, &(struct oxk_end_txn_request){TRANSACTIONAL_ID, t->producer_id, t->epoch, commit});
+    bool done = caller_try(&c, attempt_end, &commit);
     caller_disconnect(&c);
     if (done && commit)
         item_commit(t->open);
@@ -71,10 +65,10 @@ bool transaction_end(struct run *run, bool commit)
 static bool attempt_abort_hanging(struct caller *c, void *ctx)
 {
     struct oxk_describe_producers_request_topic *topic = ctx;
-    const struct oxk_describe_producers_response *response =
-        caller_ask(c, OX_KAFKA_API_DESCRIBE_PRODUCERS, 0, &(struct oxk_describe_producers_request){topic, 1});
-    if (!response || response->topics->partitions->error_code)
+    kafka_send(&c->kafka, OX_KAFKA_API_DESCRIBE_PRODUCERS, 0, &(struct oxk_describe_producers_request){topic, 1});
+    if (caller_wait(c))
         return false;
+    const struct oxk_describe_producers_response *response = KAFKA_RESPONSE(&c->kafka, describe_producers);
     for (size_t i = 0; i < response->topics->partitions->n_active_producers; i++) {
         struct oxk_describe_producers_response_active_producer p = response->topics->partitions->active_producers[i];
         struct oxk_write_txn_markers_request_topic where = {topic->name, topic->partition_indexes, 1};
@@ -86,7 +80,8 @@ static bool attempt_abort_hanging(struct caller *c, void *ctx)
             rig_violation(c->run->rig, "a transaction hangs in %s at offset %lld", topic->name,
                           (long long)p.current_txn_start_offset);
         run_note(c->run, "abort a hanging transaction");
-        caller_ask(c, OX_KAFKA_API_WRITE_TXN_MARKERS, 1, &(struct oxk_write_txn_markers_request){&marker, 1});
+        kafka_send(&c->kafka, OX_KAFKA_API_WRITE_TXN_MARKERS, 1, &(struct oxk_write_txn_markers_request){&marker, 1});
+        caller_wait(c);
         return false;
     }
     return true;
@@ -94,7 +89,7 @@ static bool attempt_abort_hanging(struct caller *c, void *ctx)
 
 bool transaction_settle(struct run *run)
 {
-    struct caller c = {.run = run};
+    struct caller c = caller_open(run);
     if (!run->transaction.is_used)
         return true;
     if (run->transaction.open)

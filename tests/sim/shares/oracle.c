@@ -6,7 +6,6 @@
 
 #include "kafka/share/queue.h"
 #include "shares_int.h"
-#include "wire/records/batch.h"
 
 #define RESET_NS (50 * OX_MS) // until both ends know that a connection was reset
 
@@ -23,22 +22,22 @@ static bool locks_may_have_ended(const struct run *run, uint64_t asked_ns)
 
 static bool hand_has_moved(const struct member *m, int32_t partition)
 {
-    return m->leader.run->partitions[partition].closed_ns[m->leader.broker] >= m->hands[partition].asked_ns;
+    return m->run->partitions[partition].closed_ns[m->leader.broker] >= m->hands[partition].asked_ns;
 }
 
 static bool hand_is_locked(const struct member *m, int32_t partition)
 {
     const struct hand *h = &m->hands[partition];
-    return h->is_held && !locks_may_have_ended(m->leader.run, h->asked_ns);
+    return h->is_held && !locks_may_have_ended(m->run, h->asked_ns);
 }
 
 static void hand_trace(const struct member *m, int32_t partition, const char *what, int error)
 {
     const struct hand *h = &m->hands[partition];
-    if (!m->leader.run->rig->verbose || h->count == 0)
+    if (!m->run->rig->verbose || h->count == 0)
         return;
     fprintf(stderr, "%s %.3f %s partition=%d broker=b%zu error=%d offset/count/verdict:", m->id,
-            (double)run_now_ns(m->leader.run) / OX_SEC, what, partition, m->leader.broker, error);
+            (double)run_now_ns(m->run) / OX_SEC, what, partition, m->leader.broker, error);
     for (const struct delivery *d = h->items; d < h->items + h->count; d++)
         fprintf(stderr, " %" PRId64 "/%d/%d", d->offset, d->count, d->verdict);
     fputc('\n', stderr);
@@ -89,7 +88,7 @@ void oracle_watch(void *ctx)
 // A batch that is sent just after a reset can still reach the broker before the reset does.
 void oracle_fetch_lost(const struct member *m)
 {
-    struct run *run = m->leader.run;
+    struct run *run = m->run;
     if (!exempt(EXEMPT_LOST_FETCH, locks_may_have_ended(run, m->leader.asked_ns)))
         return;
     for (struct partition *p = run->partitions; p < run->partitions + PARTITIONS; p++)
@@ -120,19 +119,17 @@ static int64_t partition_first_unfinished(const struct run *run, const struct pa
 
 static bool batches_have(const struct ox_kafka_records *records, int64_t offset)
 {
-    struct ox_span rest = records->parts ? ox_span_of_buf(records->parts[0]) : (struct ox_span){0};
-    for (struct ox_kbatch b; rest.len > 0 && ox_kbatch_parse(rest, &b) == OX_OK;) {
-        rest = (struct ox_span){b.records.data + b.records.len, rest.len - OX_KBATCH_HEADER_BYTES - b.records.len};
+    struct ox_kbatch b;
+    for (size_t at = 0; kafka_parse_batch(records, &at, &b);)
         for (struct ox_krecord r; b.records.len > 0 && ox_krecord_next(&b, &b.records, &r);)
             if (b.base_offset + r.offset_delta == offset)
                 return r.value.len == sizeof offset && memcmp(r.value.data, &offset, sizeof offset) == 0;
-    }
     return false;
 }
 
 static bool record_has_holder(const struct member *m, int32_t partition, int64_t offset)
 {
-    const struct run *run = m->leader.run;
+    const struct run *run = m->run;
     for (const struct member *other = run->members; other < run->members + run->member_count; other++) {
         const struct hand *h = &other->hands[partition];
         bool has_moved = other->leader.broker != m->leader.broker || hand_has_moved(other, partition) ||
@@ -149,7 +146,7 @@ static bool record_has_holder(const struct member *m, int32_t partition, int64_t
 static const char *delivery_fault(const struct member *m, const struct oxk_share_fetch_response_partition *answer,
                                   struct delivery d)
 {
-    const struct run *run = m->leader.run;
+    const struct run *run = m->run;
     if (!batches_have(&answer->records, d.offset))
         return "the response lacks the record";
     const struct record *r = &run->partitions[answer->partition_index].records[d.offset];
@@ -166,7 +163,7 @@ static const char *delivery_fault(const struct member *m, const struct oxk_share
 
 void oracle_delivered(struct member *m, const struct oxk_share_fetch_response_partition *answer)
 {
-    struct run *run = m->leader.run;
+    struct run *run = m->run;
     struct partition *p = &run->partitions[answer->partition_index];
     struct hand *h = &m->hands[answer->partition_index];
     int64_t window_end = partition_first_unfinished(run, p) + LOCKS_MAX;
@@ -196,7 +193,7 @@ void oracle_acknowledging(struct member *m, int32_t partition)
     struct hand *h = &m->hands[partition];
     h->is_held = false;
     for (const struct delivery *d = h->items; d < h->items + h->count; d++) {
-        struct record *r = &m->leader.run->partitions[partition].records[d->offset];
+        struct record *r = &m->run->partitions[partition].records[d->offset];
         if (d->verdict != RELEASE)
             r->finishes++;
         else if (h->is_refunded)
@@ -220,7 +217,7 @@ static void record_confirm(struct run *run, struct record *r, const struct deliv
 
 void oracle_acknowledged(struct member *m, int32_t partition, int error)
 {
-    struct run *run = m->leader.run;
+    struct run *run = m->run;
     struct hand *h = &m->hands[partition];
     bool is_refused = error == OX_KAFKA_INVALID_RECORD_STATE;
     hand_trace(m, partition, "acknowledged", error);

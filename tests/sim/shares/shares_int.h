@@ -3,7 +3,7 @@
 #define TESTS_SIM_SHARES_SHARES_INT_H
 
 #include "../cluster/chaos.h"
-#include "client/kafka/client.h"
+#include "../kafka_client.h"
 
 #define GROUP "workers"
 #define TOPIC "jobs"
@@ -14,6 +14,8 @@
 #define BATCH_MAX 20
 #define LOCKS_MAX 100
 #define LOCK_NS OX_SEC
+#define TIMEOUT_NS (2 * OX_SEC)
+#define RETRY_NS (30 * OX_MS)
 
 enum verdict { ACCEPT = 1, RELEASE, REJECT }; // Kafka's numbers
 
@@ -40,16 +42,6 @@ struct events {
 #undef X
 };
 
-// One call at a time, to any broker.
-struct line {
-    struct run *run;
-    size_t broker; // gets the next call
-    struct ox_kafka_client *clients[BROKERS];
-    struct ox_kafka_call call;
-    uint64_t asked_ns;
-    struct ox_timer pause; // until the next call
-};
-
 struct delivery {
     int64_t offset;
     int16_t count;
@@ -66,8 +58,9 @@ struct hand {
 };
 
 struct member {
+    struct run *run;
     char id[8];
-    struct line coordinator, leader;
+    struct kafka_client coordinator, leader;
     int32_t epoch, session_epochs[BROKERS];
     bool knows_coordinator, is_assigned[PARTITIONS];
     struct hand hands[PARTITIONS]; // all from leader.broker
@@ -75,8 +68,9 @@ struct member {
 };
 
 struct producer {
-    struct line line;
-    int64_t id;
+    struct run *run;
+    struct kafka_client kafka;
+    struct kafka_producer state;
     int32_t end;   // of the acknowledged records
     int32_t count; // of the batch that is being sent, or 0
 };
@@ -102,7 +96,7 @@ struct run {
     struct rig *rig;
     struct chaos chaos;
     enum phase phase;
-    struct line admin;
+    struct kafka_client admin;
     struct ox_kafka_uuid topic_id;
     int16_t delivery_limit;
     struct partition partitions[PARTITIONS];
@@ -111,16 +105,8 @@ struct run {
     struct events events;
 };
 
-// ---- clients.c
+// ---- producer.c
 
-// Calls `send` at once and after each pause, and `answered` at the end of each call. `send` may be NULL.
-void line_start(struct line *l, struct run *run, void (*send)(struct ox_timer *), void (*answered)(struct ox_op *));
-// Starts a call to l->broker.
-void line_call(struct line *l, enum ox_kafka_api_key key, int16_t version, const void *request);
-// Turns to the next broker, after a pause.
-void line_move_on(struct line *l);
-// Closes the connections, and waits for that.
-void line_close(struct line *l);
 // Writes batches until the faults end. The value of each record is its offset.
 void producer_begin(struct producer *p, struct run *run);
 

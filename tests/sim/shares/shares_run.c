@@ -9,26 +9,22 @@
 #define GROUP_RESOURCE 32
 #define SEEDS_FOR_ALL_EVENTS 50
 
-// The response, or NULL. Each call goes to another broker.
-static const void *run_ask(struct run *run, enum ox_kafka_api_key key, int16_t version, const void *request)
+// Pauses, and directs the next request to another broker.
+static struct kafka_client *run_next_broker(struct run *run)
 {
     rig_run(run->rig, 50 * OX_MS);
-    if (run->rig->violation[0])
-        return NULL;
-    run->admin.broker = (run->admin.broker + 1) % BROKERS;
-    line_call(&run->admin, key, version, request);
-    return rig_wait(run->rig, &run->admin.call.op) == OX_OK ? run->admin.call.response : NULL;
+    kafka_next_broker(&run->admin);
+    return &run->admin;
 }
 
 static void run_create_topic(struct run *run)
 {
-    struct oxk_create_topics_request_topic topic = {TOPIC, PARTITIONS, .replication_factor = 1};
-    const struct oxk_create_topics_response *response =
-        run_ask(run, OX_KAFKA_API_CREATE_TOPICS, 7, &(struct oxk_create_topics_request){&topic, 1, 30000, false});
-    if (response && !response->topics->error_code)
-        run->topic_id = response->topics->topic_id;
-    else
+    struct oxk_create_topics_request_topic topic = kafka_topic(TOPIC, PARTITIONS, false);
+    kafka_create(run_next_broker(run), &topic, 1);
+    if (kafka_wait(&run->admin))
         rig_violation(run->rig, "the topic cannot be created");
+    else
+        run->topic_id = KAFKA_RESPONSE(&run->admin, create_topics)->topics->topic_id;
 }
 
 static void run_configure_group(struct run *run, const char *reset)
@@ -41,9 +37,11 @@ static void run_configure_group(struct run *run, const char *reset)
         {"share.partition.max.record.locks", 0, "100"}, // LOCKS_MAX
     };
     struct oxk_incremental_alter_configs_request_resource group = {GROUP_RESOURCE, GROUP, configs, OX_COUNT(configs)};
-    const struct oxk_incremental_alter_configs_response *response = run_ask(
-        run, OX_KAFKA_API_INCREMENTAL_ALTER_CONFIGS, 1, &(struct oxk_incremental_alter_configs_request){&group, 1, false});
-    if (!response || response->responses->error_code)
+    if (run->rig->violation[0])
+        return;
+    kafka_send(run_next_broker(run), OX_KAFKA_API_INCREMENTAL_ALTER_CONFIGS, 1,
+               &(struct oxk_incremental_alter_configs_request){&group, 1, false});
+    if (kafka_wait(&run->admin))
         rig_violation(run->rig, "the group cannot be configured");
 }
 
@@ -52,10 +50,14 @@ static bool run_is_drained(struct run *run)
 {
     struct oxk_describe_share_group_offsets_request_topic topic = {TOPIC, (int32_t[PARTITIONS]){0, 1}, PARTITIONS};
     struct oxk_describe_share_group_offsets_request_group group = {GROUP, &topic, 1};
-    const struct oxk_describe_share_group_offsets_response *response = run_ask(
-        run, OX_KAFKA_API_DESCRIBE_SHARE_GROUP_OFFSETS, 1, &(struct oxk_describe_share_group_offsets_request){&group, 1});
-    if (!response || response->groups->error_code)
+    if (run->rig->violation[0])
         return false;
+    kafka_send(run_next_broker(run), OX_KAFKA_API_DESCRIBE_SHARE_GROUP_OFFSETS, 1,
+               &(struct oxk_describe_share_group_offsets_request){&group, 1});
+    if (kafka_wait(&run->admin))
+        return false;
+    const struct oxk_describe_share_group_offsets_response *response =
+        KAFKA_RESPONSE(&run->admin, describe_share_group_offsets);
     for (size_t i = 0; i < PARTITIONS; i++) {
         const struct oxk_describe_share_group_offsets_response_partition *p = &response->groups->topics->partitions[i];
         const struct producer *producer = &run->partitions[p->partition_index].producer;
@@ -84,7 +86,7 @@ static void run_begin(struct run *run, uint64_t seed)
         run->chaos.enabled = 0;
     r->check = oracle_watch;
     r->tick_ctx = run;
-    line_start(&run->admin, run, NULL, ox_sim_done);
+    kafka_open(&run->admin, r, TIMEOUT_NS);
     run_create_topic(run);
     run_configure_group(run, is_latest ? "latest" : "earliest");
     run->member_count = 1 + rig_roll(r, MEMBERS_MAX);
@@ -122,13 +124,13 @@ static bool run_end(struct run *run)
     run->phase = PHASE_STOPPING;
     run->rig->check = NULL;
     for (struct member *m = run->members; m < run->members + run->member_count; m++) {
-        line_close(&m->coordinator);
-        line_close(&m->leader);
+        kafka_close(&m->coordinator);
+        kafka_close(&m->leader);
         rig_wait(run->rig, &m->disconnect);
     }
     for (size_t i = 0; i < PARTITIONS; i++)
-        line_close(&run->partitions[i].producer.line);
-    line_close(&run->admin);
+        kafka_close(&run->partitions[i].producer.kafka);
+    kafka_close(&run->admin);
     return rig_stop_all(run->rig);
 }
 
