@@ -11,8 +11,8 @@ static const struct {
     enum oracle oracle;
     const char *name, *text;
 } exemption_table[EXEMPTION_COUNT] = {
-#define X(oracle, name, text) {ORACLE_##oracle, #name, text},
-    EXEMPTIONS(X)
+#define X(oracle, name, text, ...) {ORACLE_##oracle, #name, text},
+#include "exemptions.def"
 #undef X
 };
 

@@ -23,6 +23,14 @@ CAUSES = {
     REDELIVERIES: {FAULT, STORE_FAULT, RECONNECT},
     UNKNOWN_OUTCOMES: {FAULT, STORE_FAULT, RECONNECT},
 }
+# Quotations from the rows of docs/start/guarantees.md that tell users of each. Without one, it forgives no lost or
+# repeated record. tests/structure/exemptions.py checks them.
+GUARANTEES = {
+    FAILED_STARTS: [],
+    EXITS: [],
+    REDELIVERIES: ["A consumer that reconnects"],
+    UNKNOWN_OUTCOMES: ["A request that times out may still take effect"],
+}
 
 
 @dataclass

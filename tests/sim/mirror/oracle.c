@@ -57,7 +57,7 @@ static bool view_check_removals(struct site *s, int32_t index, const struct view
         bool may_go = r->outcome != COMMITTED || p->sent[r->serial].deleted ||
                       (p->compacted && record_is_superseded(p, r->serial));
         missing[r->serial] = !may_go && !view_seek(now, r->serial) &&
-                             !(incomparable && range_holds(s->uncompared[index], r)) &&
+                             !exempt(EXEMPT_UNCOMPARED, incomparable && range_holds(s->uncompared[index], r)) &&
                              !exempt(EXEMPT_OVERLAID, p->compacted && record_is_overlaid(p, r, now));
         any |= missing[r->serial];
     }
