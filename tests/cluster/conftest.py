@@ -9,6 +9,7 @@ from cluster import Cluster
 from deviations import settings_of
 from oxbowd import checked_broker
 from peers import Peers
+from pulsar_transactions import Driver
 from registry import checked_registry
 from toolchain import need
 
@@ -123,3 +124,10 @@ def console(shared_browser):
 def registry(tmp_path_factory):
     with checked_registry(tmp_path_factory.mktemp("registry")) as broker:
         yield broker.start()
+
+
+@pytest.fixture(scope="module")
+def driver(tmp_path_factory):
+    need("java", "javac", "mvn")
+    with Driver(tmp_path_factory.mktemp("driver")) as started:
+        yield started

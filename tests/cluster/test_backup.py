@@ -1,6 +1,5 @@
 """Metadata that went back in time, brokers that are pointed at the wrong cluster, and docs/operate/backup.md."""
 
-import contextlib
 import shutil
 import subprocess
 
@@ -14,6 +13,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from guides import must, run_guide
 from oxbowd import SMALL
 from ports import free_port
+from security import connect
 from waiting import wait_for
 
 SESSION = "metadataStoreSessionTimeoutMillis=8000"
@@ -22,11 +22,6 @@ TOPICS = "persistent/public/default"
 
 def once_sessions_expired(block):
     return wait_for(lambda: (done := block()) and " is registered" not in done.stderr and done, "the expiry", 120, 1)
-
-
-def connect(broker):
-    logger = pulsar.ConsoleLogger(pulsar.LoggerLevel.Error)
-    return contextlib.closing(pulsar.Client(broker.url, logger=logger))
 
 
 def send(broker, numbers, topic="t"):

@@ -1,6 +1,5 @@
 """Real bookies that accept only BookKeeper's default frame size, that are overloaded, that move, or that are dead."""
 
-import contextlib
 import logging
 import os
 
@@ -14,6 +13,7 @@ from mirroring import Log
 from oxbowd import SMALL
 from peers import Bookie
 from records import DEADLINE, client_config, create, read, values, write
+from security import connect
 from storage_moves import clusters, register
 from waiting import wait_for
 
@@ -62,7 +62,7 @@ def test_large_messages_on_bookies_with_the_default_frame_size(bookie, chroot, n
         refusal = raw.expect("send_error")
         assert refusal.error() == "NotAllowedError" and "nettyMaxFrameSizeBytes" in refusal["message"]
 
-    with contextlib.closing(pulsar.Client(broker.url, logger=pulsar.ConsoleLogger(pulsar.LoggerLevel.Error))) as client:
+    with connect(broker) as client:
         consumer = client.subscribe("large-pulsar", "s")
         connections = connections_created(broker)
         for size, options in (DEFAULT_FRAME_BYTES - 200, {}), (6_000_000, {"chunking_enabled": True}):

@@ -1,11 +1,10 @@
 """A broker whose clock is eight days ahead of ZooKeeper's warns, and deletes nothing by age."""
 
-import contextlib
 import time
 
-import pulsar
 from clocks import shifted_clock
 from rest import topic_path
+from security import connect
 from waiting import wait_for
 
 
@@ -16,7 +15,7 @@ def test_a_broker_that_is_ahead_keeps_fresh_messages(broker):
     retention = '{"retentionTimeInMinutes": 1440, "retentionSizeInMB": -1}'
     assert broker.rest("POST", "namespaces/public/default/retention", retention).status == 204
     assert broker.rest("PUT", topic_path("subscribed") + "/subscription/s").status == 204
-    with contextlib.closing(pulsar.Client(broker.url, logger=pulsar.ConsoleLogger(pulsar.LoggerLevel.Error))) as client:
+    with connect(broker) as client:
         for topic in ("retained", "subscribed"):
             client.create_producer(topic).send(b"fresh")
     broker.restart()

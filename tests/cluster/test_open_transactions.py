@@ -10,23 +10,15 @@ from confluent_kafka import Producer
 from mirroring import Log, Mirror, converge, until
 from oxbowd import SMALL, Broker, checked_broker
 from protocol import Connection, Error
-from pulsar_transactions import OXBOW_SETTINGS, ClientError, Driver
+from pulsar_transactions import OXBOW_SETTINGS, ClientError
 from rawpulsar import Connection as PulsarConnection
 from records import DEADLINE, client_config, read
 from rest import topic_path
 from share_requests import Queue
-from toolchain import need
 from transactor import Transactor
 
 SETTINGS = (*SMALL, *OXBOW_SETTINGS, "kafkaServicePort=0")
 V3 = "/admin/v3/transactions"
-
-
-@pytest.fixture(scope="module")
-def driver(tmp_path_factory):
-    need("java", "mvn")
-    with Driver(tmp_path_factory.mktemp("driver")) as started:
-        yield started
 
 
 @pytest.fixture(scope="module")

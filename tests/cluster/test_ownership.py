@@ -1,6 +1,5 @@
 """Brokers that start together, crash and freeze, on real ZooKeeper and BookKeeper."""
 
-import contextlib
 import json
 
 import pulsar
@@ -8,6 +7,7 @@ import pytest
 from brokers import Member
 from deviations import Needed
 from rawpulsar import Closed, Connection, publish
+from security import connect
 from waiting import wait_for
 
 TOPIC = "persistent://public/default/t"
@@ -23,7 +23,7 @@ def stored(zookeeper, chroot):
 
 
 def payloads(broker):
-    with contextlib.closing(pulsar.Client(broker.url, logger=pulsar.ConsoleLogger(pulsar.LoggerLevel.Error))) as client:
+    with connect(broker) as client:
         reader, found = client.create_reader(TOPIC, pulsar.MessageId.earliest), []
         while reader.has_message_available():
             found.append(reader.read_next(30000).data())

@@ -8,10 +8,9 @@ import pytest
 import records
 from moving import Operator
 from oxbowd import SMALL, Broker, checked_broker
-from pulsar_transactions import OXBOW_SETTINGS, SECONDS, ClientError, Driver, Pipeline
+from pulsar_transactions import OXBOW_SETTINGS, SECONDS, ClientError, Pipeline
 from rawpulsar import Connection
 from rest import JSON, request, topic_path
-from toolchain import need
 from waiting import wait_for
 
 COORDINATORS = "persistent://pulsar/system/transaction_coordinator_assign"
@@ -27,13 +26,6 @@ QUICK_RECONNECT = {"initialBackoffIntervalNanos": 20 * 10**6, "maxBackoffInterva
 ON_PULSAR = pytest.param("pulsar", marks=pytest.mark.soak)
 only_oxbow = pytest.mark.parametrize("server", ["oxbow"], indirect=True)
 numbers = itertools.count()
-
-
-@pytest.fixture(scope="module")
-def driver(tmp_path_factory):
-    need("java", "javac", "mvn")
-    with Driver(tmp_path_factory.mktemp("driver")) as started:
-        yield started
 
 
 @pytest.fixture(scope="module")

@@ -4,7 +4,6 @@ import json
 import os
 import re
 import shutil
-import subprocess
 
 import pytest
 
@@ -73,7 +72,7 @@ def test_stale_backup_does_not_start_until_it_is_restored_on_purpose(broker, two
     broker.stop()
 
     assert "--restore-metadata" in other.refused_start()
-    subprocess.run([*other.command(*SMALL), "--restore-metadata", "--accept-loss"], check=True, capture_output=True)
+    other.restore_metadata("--accept-loss", settings=SMALL)
     assert consume(other.start())[0] == list(range(110))
     other.stop()
     assert str(two) in broker.refused_start()

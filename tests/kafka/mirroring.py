@@ -109,6 +109,12 @@ class Log:
         write(self.bootstrap, self.name, ({"value": str(value)} for value in values), **options)
         return self
 
+    def values(self, partitions: int = 1, **options: Any) -> list[bytes]:
+        return [message.value() for message in read(self.bootstrap, self.name, partitions, **options)]
+
+    def texts(self, partitions: int = 1, **options: Any) -> list[str]:
+        return [value.decode() for value in self.values(partitions, **options)]
+
     def consumer(self, **options: Any) -> contextlib.closing[Consumer]:
         """The group has the topic's name."""
         options = {"enable_auto_commit": False, "auto_offset_reset": "error", "fetch_wait_max_ms": 20} | options
@@ -152,11 +158,6 @@ def converge(source: Log, copy: Log) -> None:
             lambda p=p: all(copy.offset(at, p) == source.offset(at, p) for at in (EARLIEST, LATEST)), "the same offsets"
         )
         assert copy.batches(p) == source.batches(p)
-
-
-def texts(log: Log) -> list[str]:
-    """The values of partition 0."""
-    return [message.value().decode() for message in read(log.bootstrap, log.name)]
 
 
 class SourceLinks(contextlib.ExitStack):

@@ -12,16 +12,12 @@ from confluent_kafka import KafkaException, Producer
 from cutover import Cutover, GatedLink, Writer, assert_forwarded
 from mirroring import Log, converge, until
 from protocol import Error
-from records import DEADLINE, client_config, read
+from records import DEADLINE, client_config
 from tiers import soak_except
 
 NEVER = 3600000
 PARTITIONS = 3
 PRODUCES = 'oxbow_kafka_requests_total{api="Produce"}'
-
-
-def values(log, partitions=1):
-    return [message.value().decode() for message in read(log.bootstrap, log.name, partitions)]
 
 
 def epochs(log, partitions=1):
@@ -83,7 +79,7 @@ def test_a_batch_behind_lost_ones_does_not_make_librdkafka_repeat_them(kafka, br
             mirror.post("remove", source).ok()
             mirror.wait_for_topic(source, state="STOPPED")
     producer.flush()
-    assert values(copy) == ["acknowledged", "stored", "lost", "held"] and len(epochs(copy)) == 1
+    assert copy.texts() == ["acknowledged", "stored", "lost", "held"] and len(epochs(copy)) == 1
 
 
 def test_a_repeat_that_the_source_no_longer_recognises_gets_its_offset(kafka, broker, topic, monkeypatch):
@@ -207,7 +203,7 @@ def test_a_kill_of_kafka_during_a_promotion_repeats_no_record(peers, broker):
             answer = promotion.result()
             counts["promoted" if answer.status == 200 else answer.reason()[:60]] += 1
         for name, log in logs.items():
-            (written, failed), stored = sent[name].result(), values(log, PARTITIONS)
+            (written, failed), stored = sent[name].result(), log.texts(PARTITIONS)
             assert failed or set(stored) == set(written)
             counts[f"{name}: failed producers"] += len(failed)
             counts[f"{name}: records"] += len(stored)

@@ -8,7 +8,7 @@ import pytest
 from cutover import Cutover, Writer, assert_forwarded, assert_promoted, through
 from group_requests import Classic, Group, Modern, payload
 from kafka_security import EVERYTHING, Client, SecuredOxbow, acl
-from mirroring import EARLIEST, Log, Mirror, converge, texts, until
+from mirroring import EARLIEST, Log, Mirror, converge, until
 from protocol import Connection, Error
 from secured import token
 from secured_mirrors import SecuredCutover, grant, mirror_as_bob
@@ -48,7 +48,7 @@ def matches(log, pattern):
 
 
 def kept_aside(copy):
-    return [value for name in matches(copy, rf".*{copy.name}\.diverged-.*") for value in texts(Log(copy, name))]
+    return [value for name in matches(copy, rf".*{copy.name}\.diverged-.*") for value in Log(copy, name).texts()]
 
 
 def create(log, **options):
@@ -66,7 +66,7 @@ def test_a_new_topic_of_the_source_is_forwarded(kafka, broker, source):
             lambda: (r := writer.result(writer.begin("moved"))).error_code not in retriable and r, "a result"
         )
     assert result.error_code == Error.NONE
-    assert texts(new) == texts(copy) == ["moved"]
+    assert new.texts() == copy.texts() == ["moved"]
 
 
 @pytest.mark.parametrize("protocol", ["classic", pytest.param("consumer", marks=pytest.mark.soak)])
@@ -170,7 +170,7 @@ def test_a_moved_application_creates_its_topics_at_the_source(kafka, broker, sou
     used, copy = both(kafka, broker, f"{source.name}.used")
     copy.write(["moved"])
     converge(used.write(["direct"]), copy)
-    assert texts(copy) == ["moved", "direct"]
+    assert copy.texts() == ["moved", "direct"]
     mirror.promote(force=True)
     assert_promoted(used, copy)
 
@@ -251,7 +251,7 @@ def test_a_moved_application_deletes_a_topic_and_creates_it_again(kafka, broker,
     assert copy.delete() == Error.UNKNOWN_TOPIC_OR_PARTITION
     assert create(copy).error_code == Error.NONE
     assert_forwarded(source, copy)
-    assert texts(copy) == ["forwarded"]
+    assert copy.texts() == ["forwarded"]
 
 
 @pytest.mark.parametrize("noticed", soak_except([True, False], False))
@@ -264,7 +264,7 @@ def test_a_topic_that_the_source_creates_again_is_followed(kafka, broker, source
         source.create().write(["new"])
     until(lambda: topic_id(copy) == topic_id(source), "the new topic")
     copy.write(["moved"])
-    assert texts(copy) == texts(source) == ["new", "moved"]
+    assert copy.texts() == source.texts() == ["new", "moved"]
     assert kept_aside(copy) == [str(n) for n in range(10)]
     assert matches(copy, f"{copy.name}.*") == [copy.name]
     assert matches(copy, ".*diverged.*")[0] in mirror.ctl("describe")

@@ -8,7 +8,7 @@ import pytest
 from confluent_kafka import TopicPartition
 from cutover import Cutover, Writer, assert_forwarded, assert_promoted, direct_error
 from kafka_security import DENY, Client, acl
-from mirroring import Log, converge, texts, until
+from mirroring import Log, converge, until
 from producers import CLIENTS, PARTITIONS, Application, move, stream
 from protocol import Connection, Error
 from records import DEADLINE, read
@@ -58,7 +58,7 @@ def test_scenario_03_the_first_producers_of_both_clusters_do_not_collide(source,
         direct.id = 0  # the first id that Kafka gives out
         offsets = [(direct.write(f"direct {n}", n), forwarded.write(f"forwarded {n}", n)) for n in range(2)]
     assert offsets == [(0, 1), (2, 3)]
-    assert texts(copy) == texts(source) == ["direct 0", "forwarded 0", "direct 1", "forwarded 1"]
+    assert copy.texts() == source.texts() == ["direct 0", "forwarded 0", "direct 1", "forwarded 1"]
 
 
 def test_scenario_04_a_repeat_after_a_lost_answer_gets_the_original_offset(kafka, mirror, source, copy):
@@ -72,7 +72,7 @@ def test_scenario_04_a_repeat_after_a_lost_answer_gets_the_original_offset(kafka
         assert mirror.metric("forward_errors_total") == 1
         mirror.promote(source)
         assert (writer.write("unanswered", 1), writer.write("next", 2)) == (1, 2)
-    assert texts(copy) == ["first", "unanswered", "next"] and texts(source) == ["first", "unanswered"]
+    assert copy.texts() == ["first", "unanswered", "next"] and source.texts() == ["first", "unanswered"]
 
 
 def test_scenario_05_a_request_that_reaches_the_source_after_the_promotion(kafka, mirror, source, copy):
@@ -87,7 +87,7 @@ def test_scenario_05_a_request_that_reaches_the_source_after_the_promotion(kafka
         until(lambda: source.offset() == 2, "the late request at the source")
         assert (writer.write("late", 1), writer.write("late", 1)) == (2, 2)
     until(lambda: mirror.metric("left_behind_records") == 1, "the report")
-    assert texts(copy) == ["first", "local", "late"]
+    assert copy.texts() == ["first", "local", "late"]
 
 
 def test_scenario_08_acknowledged_records_survive_broken_connections_and_remove(kafka, mirror, source, copy):
@@ -150,7 +150,7 @@ def test_scenario_09_a_transaction_waits_for_the_removal_of_the_fence(kafka, mir
                 written = pool.submit(producer.write, b"kept")
                 gate.wait()
         assert written.result() == producer.end(True) == Error.NONE
-    assert texts(copy) == ["kept"]
+    assert copy.texts() == ["kept"]
 
 
 def test_scenario_09_partitions_that_had_stopped_copying_resume(kafka, mirror, source, copy):
@@ -173,7 +173,7 @@ def test_scenario_09_requests_held_by_a_failed_promotion_are_forwarded_in_order(
             assert "forwarding continues" in refusal.result()
         results = [writer.result(ticket) for ticket in tickets]
     assert [(result.error_code, result.base_offset) for result in results] == [(Error.NONE, n) for n in range(5)]
-    assert texts(copy) == texts(source) == [*"01234"]
+    assert copy.texts() == source.texts() == [*"01234"]
 
 
 def test_scenario_10_a_direct_producer_blocks_the_promotion(mirror, source, copy):
@@ -251,7 +251,7 @@ def test_stopping_makes_the_topic_read_only_until_it_is_forwarded_again(mirror, 
     converge(source.write(["direct"]), copy)
     mirror.forward()
     assert_forwarded(source, copy)
-    assert texts(copy) == ["forwarded", "direct", "forwarded"]
+    assert copy.texts() == ["forwarded", "direct", "forwarded"]
 
 
 def test_a_producer_without_acknowledgements_can_close_at_once(kafka, source, copy):
@@ -259,7 +259,7 @@ def test_a_producer_without_acknowledgements_can_close_at_once(kafka, source, co
         for n in range(100):
             writer.begin(str(n), acks=0)
     until(lambda: copy.offset() >= 100, "all records")
-    assert texts(copy) == [str(n) for n in range(100)]
+    assert copy.texts() == [str(n) for n in range(100)]
 
 
 def test_forwarding_continues_after_a_kill(mirror, source, copy):
@@ -310,7 +310,7 @@ def test_the_verdict_of_the_source_reaches_the_producer(mirror, source, copy):
         writer.write("first", 0)
         assert writer.result(writer.begin("gap", 5)).error_code == Error.OUT_OF_ORDER_SEQUENCE_NUMBER
         assert (writer.write("first", 0), writer.write("second", 1)) == (0, 1)
-    assert texts(copy) == ["first", "second"] and mirror.clients()["producers"] == []
+    assert copy.texts() == ["first", "second"] and mirror.clients()["producers"] == []
 
 
 def test_the_source_names_the_record_that_it_rejects(kafka, mirror, topic):

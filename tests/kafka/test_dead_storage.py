@@ -2,7 +2,6 @@
 
 import json
 import shutil
-import subprocess
 
 import pulsar
 import pytest
@@ -156,7 +155,7 @@ def move_after_a_backup(broker):
 
 
 def restore(broker):
-    return subprocess.check_output([*broker.command(*SETTINGS), "--restore-metadata", "--accept-loss"], text=True)
+    return broker.restore_metadata("--accept-loss", settings=SETTINGS).stdout
 
 
 @pytest.mark.parametrize("damaged", soak_except(["original", "copy"], "copy"))

@@ -6,7 +6,7 @@ from cutover import Cutover
 from kafka_variants import OldKafka, start
 from mirroring import Log, converge, until
 from peers import Peers
-from records import CODECS, DEADLINE, client_config, create, read
+from records import CODECS, DEADLINE, client_config, create
 from toolchain import need
 
 pytestmark = pytest.mark.soak
@@ -26,10 +26,6 @@ def mirror(broker, source):
     return Cutover(broker).create(source)
 
 
-def values(log):
-    return [message.value() for message in read(log.bootstrap, log.name)]
-
-
 @pytest.mark.parametrize("release", ["2.1.1"])
 def test_records_offsets_and_configs_are_copied(mirror, source):
     source.configure({"retention.ms": "86400000"})
@@ -40,7 +36,7 @@ def test_records_offsets_and_configs_are_copied(mirror, source):
     mirror.ctl("verify")
     assert "2.5" in mirror.refusal(412, "forward", copy)
     mirror.fail_over()
-    assert [message.value() for message in before + copy.consume(30)] == values(source)
+    assert [message.value() for message in before + copy.consume(30)] == source.values()
     assert copy.configs()["retention.ms"] == "86400000"
 
 
@@ -54,7 +50,7 @@ def test_an_idempotent_producer_is_forwarded(mirror, source):
     assert mirror.promote(copy)["promoted"]
     producer.produce("t", b"local")
     assert producer.flush(DEADLINE) == 0
-    assert (values(source), values(copy)) == ([b"forwarded"], [b"forwarded", b"local"])
+    assert (source.values(), copy.values()) == ([b"forwarded"], [b"forwarded", b"local"])
 
 
 @pytest.mark.parametrize("release", ["2.6.3"])
@@ -82,4 +78,4 @@ def test_transactions_are_forwarded(mirror, source):
     assert mirror.promote(copy)["transactions"] == 1
     transact(b"local", producer.commit_transaction)
     transact(b"aborted", producer.abort_transaction)  # it can begin only when the commit's marker is written
-    assert (values(source), values(copy)) == ([b"forwarded"], [b"forwarded", b"local"])
+    assert (source.values(), copy.values()) == ([b"forwarded"], [b"forwarded", b"local"])

@@ -37,10 +37,6 @@ def source(kafka, topic):
     return Log(kafka, topic).create().write(range(10), batch_num_messages=1)
 
 
-def values(log, **options):
-    return [message.value().decode() for message in read(log.bootstrap, log.name, **options)]
-
-
 def problems(mirror):
     return {problem["kind"] for problem in mirror.json("ready", status=1)["problems"]}
 
@@ -56,7 +52,7 @@ def test_every_codec_is_copied_byte_for_byte(mirror, source):
     mirror.wait(copy, state="MIRRORING", sourceOffset=12510, destinationOffset=12510, lag=0, lagMs=0)
     (verified,) = mirror.json("verify")["partitions"]
     assert (verified["from"], verified["to"], verified["bytes"]) == (0, 12510, sum(map(len, source.batches())))
-    assert len(values(copy)) == 12510
+    assert len(copy.texts()) == 12510
 
 
 def test_transactions_are_copied_and_the_failover_aborts_an_open_one(mirror, kafka, topic):
@@ -66,12 +62,12 @@ def test_transactions_are_copied_and_the_failover_aborts_an_open_one(mirror, kaf
         assert not (producer.init(600000) or producer.write(b"committed") or producer.end(True))
         assert not (producer.write(b"aborted") or producer.end(False) or producer.write(b"open"))
     converge(source.write(["plain"]), copy := mirror.add(source))
-    assert values(copy) == ["committed"]
+    assert copy.texts() == ["committed"]
     mirror.wait(copy, openTransactions=1)
     assert "transactions" in problems(mirror)
     assert "the failover aborted: 1" in mirror.fail_over()
-    assert values(copy) == ["committed", "plain"]
-    assert values(copy, isolation_level="read_uncommitted") == ["committed", "aborted", "open", "plain"]
+    assert copy.texts() == ["committed", "plain"]
+    assert copy.texts(isolation_level="read_uncommitted") == ["committed", "aborted", "open", "plain"]
     mirror.ctl("verify")
 
 
@@ -87,7 +83,7 @@ def test_a_commit_that_reached_only_one_topic_is_split_and_reported(mirror, kafk
     assert "the failover aborted: 1" in mirror.ctl("remove", "--topics", early.name, "--wait")
     producer.commit_transaction(DEADLINE)
     until(lambda: late.offset() == 2, "the commit marker")
-    assert (values(early), values(late)) == ([], ["half"])
+    assert (early.texts(), late.texts()) == ([], ["half"])
 
 
 def test_a_compacted_topic_keeps_its_gaps_and_tombstones(mirror, kafka, topic):
@@ -336,7 +332,7 @@ def test_a_refused_add_names_the_cause_and_changes_nothing(mirror, kafka, source
         said = mirror.ctl("add", "--topics", f"{good.name},{name}", status=1)
         assert name in said and cause in said.replace(name, ""), said
     assert (mirror.describe()["topics"], Log(broker, good.name).partitions()) == ([], 0)
-    assert values(local.write(["too"])) == ["ours", "too"]
+    assert local.write(["too"]).texts() == ["ours", "too"]
     assert Log(kafka, "no-such-topic").partitions() == 0
     mirror.add(good)
     assert "mirror old" in Mirror(broker, "second").create(kafka).ctl("add", "--topics", good.name, status=1)

@@ -89,10 +89,6 @@ def two_topics(secured, admin, broker, file, topic):
     return mirror, allowed, denied
 
 
-def values(log):
-    return [message.value() for message in read(log.bootstrap, log.name)]
-
-
 def test_a_missing_permission_is_named_when_a_topic_is_added(secured, admin, two_topics):
     """Scenario 25."""
     mirror, allowed, denied = two_topics
@@ -103,7 +99,7 @@ def test_a_missing_permission_is_named_when_a_topic_is_added(secured, admin, two
         assert re.search(rf"{re.escape(denied.name)}.*permission {permission} ", output), output
         assert [each["name"] for each in mirror.describe()["topics"]] == [allowed.name]
     write(secured.bootstrap, allowed.name, [{"value": b"v"}], **sasl("admin"))
-    until(lambda: values(allowed) == [b"v"], "the other topic's record")
+    until(lambda: allowed.values() == [b"v"], "the other topic's record")
 
 
 @pytest.mark.soak  # the description shows an error only after it has lasted for some seconds
@@ -116,10 +112,10 @@ def test_a_revoked_permission_is_named_and_holds_up_only_its_topic(secured, admi
     assert "Read" in until(lambda: mirror.wait(denied)["error"], "the error")
     for log in (denied, allowed):
         write(secured.bootstrap, log.name, [{"value": b"v"}], **sasl("admin"))
-    until(lambda: values(allowed) == [b"v"], "the other topic's record")
-    assert values(denied) == [] and not mirror.wait(allowed)["error"]
+    until(lambda: allowed.values() == [b"v"], "the other topic's record")
+    assert denied.values() == [] and not mirror.wait(allowed)["error"]
     admin.call("CreateAcls", 3, creations=reader(denied.name))
-    until(lambda: values(denied) == [b"v"] and not mirror.wait(denied)["error"], "the record that was held up")
+    until(lambda: denied.values() == [b"v"] and not mirror.wait(denied)["error"], "the record that was held up")
 
 
 def test_host_names_are_checked_unless_that_is_turned_off(new_broker, shared_broker, file, tmp_path):

@@ -1,6 +1,5 @@
 """ShareFetch and ShareAcknowledge as raw requests, and the delivery state through the moves of one broker."""
 
-import subprocess
 import time
 
 import pytest
@@ -231,7 +230,7 @@ def test_a_restore_of_old_metadata_keeps_the_state(broker, how):
         left = make_holes(queue, queue.member())
         getattr(broker, how)()
         metadata.write_bytes(backup)
-        subprocess.run([*broker.command(*SMALL), "--restore-metadata"], check=True)
+        broker.restore_metadata(settings=SMALL)
         broker.start()
         assert queue.member().take_up_to(9) == left
 

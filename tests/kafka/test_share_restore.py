@@ -1,7 +1,5 @@
 """The coordinator's record decides where a share group is, also before a member joins."""
 
-import subprocess
-
 import pytest
 from protocol import Error
 from share_requests import ShareGroup
@@ -64,7 +62,7 @@ def test_a_restore_undoes_no_start_and_no_reset(broker, how):
         fill(recreated, 0)
         getattr(broker, how)()
         metadata.write_bytes(backup)
-        subprocess.run([*broker.command(*SMALL), "--restore-metadata", "--accept-loss"], check=True)
+        broker.restore_metadata("--accept-loss", settings=SMALL)
         restart(broker, queues)
         assert [queue.progress().get(0) for queue in queues] == [(1, 2), (1, 2), (1, 2), (0, 3)]
         assert [queue.start() for queue in queues[:3]] == [1, 1, 1]

@@ -4,7 +4,7 @@ import pytest
 from cluster import Cluster
 from cutover import Cutover
 from link import KafkaLink, Link
-from mirroring import Log, texts, until
+from mirroring import Log, until
 from oxbowd import SMALL, checked_broker
 from snapshots import lines, objects, restore, take
 from stores import storage
@@ -89,7 +89,7 @@ class Original:
             log.write(value)
         for topic in (REPLICATED, "public/other/t"):
             self.broker.ctl("produce", topic, stdin=f"{value}\n")
-        until(lambda: texts(Log(self.broker, self.mirrored.name))[-1] == value, "mirroring")
+        until(lambda: Log(self.broker, self.mirrored.name).texts()[-1] == value, "mirroring")
         assert_same_records(self.promoted, Log(self.broker, self.promoted.name))
         until(lambda: value in self.west.ctl("consume", REPLICATED).stdout, "replication")
 
@@ -130,7 +130,7 @@ def test_a_copy_touches_nothing_of_the_running_original(tmp_path, postgres, buck
                 assert "never opened" in plan
                 storage(copy, "give-up", "second", "--accept-loss")
             mirrored, promoted = Log(copy, original.mirrored.name), Log(copy, original.promoted.name)
-            assert texts(Log(copy, "own")) == ["b"] and texts(mirrored) == texts(promoted) == ["a", "b"]
+            assert Log(copy, "own").texts() == ["b"] and mirrored.texts() == promoted.texts() == ["a", "b"]
             promoted.write("x")
             Log(copy, "own").commit(1)
             copy.ctl("produce", REPLICATED, stdin="x\n")
@@ -138,14 +138,14 @@ def test_a_copy_touches_nothing_of_the_running_original(tmp_path, postgres, buck
             take(copy)
             original.work("d")
             copy.restart(env=env)
-            assert texts(promoted) == ["a", "b", "x"] and copy.stats(REPLICATED)
+            assert promoted.texts() == ["a", "b", "x"] and copy.stats(REPLICATED)
             original.work("e")
-            assert texts(mirrored) == ["a", "b"] and "mirror.paused" in Cutover(copy).describe()["error"]
+            assert mirrored.texts() == ["a", "b"] and "mirror.paused" in Cutover(copy).describe()["error"]
             assert original.to_kafka.accepted == original.to_west.accepted == original.to_rest.accepted == 0
             assert west.ctl("consume", REPLICATED).stdout.split() == list("bcde")
 
             ctl(copy, "mirrors resume old --all-topics")
-            until(lambda: texts(mirrored) == list("abcde"), "the resumed mirror")
+            until(lambda: mirrored.texts() == list("abcde"), "the resumed mirror")
             ctl(copy, f"clusters update west --url {west.web_url} --broker-url pulsar://{original.to_west.address}")
             until(lambda: original.to_west.accepted, "the resumed replication")
             assert original.to_kafka.accepted
@@ -153,7 +153,7 @@ def test_a_copy_touches_nothing_of_the_running_original(tmp_path, postgres, buck
         assert keys and login.key not in keys
         original.broker.restart()
         original.work("f")
-        assert texts(Log(original.broker, "own")) == list("bcdef") and texts(original.promoted) == list("abcdef")
+        assert Log(original.broker, "own").texts() == list("bcdef") and original.promoted.texts() == list("abcdef")
         assert original.broker.ctl("consume", "public/other/t").stdout.split() == list("bcdef")
         for name in ("default", "second"):
             storage(original.broker, "verify", name)

@@ -5,6 +5,7 @@ import itertools
 import json
 import re
 
+from confluent_kafka.schema_registry import SchemaRegistryClient
 from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, ProtobufSerializer
 from confluent_kafka.serialization import SerializationContext
 from google.protobuf import descriptor_pb2, message_factory
@@ -144,3 +145,7 @@ def assert_descriptor_has(broker, number, indexes):
 def assert_readers_see(broker, number, indexes):
     assert text_indexes(served(broker, number)) == indexes
     assert_descriptor_has(broker, number, indexes)
+
+
+def client(broker):
+    return SchemaRegistryClient({"url": broker.registry_url})

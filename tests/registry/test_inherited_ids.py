@@ -5,13 +5,14 @@ import re
 
 import pytest
 from applications import schema_id
-from confluent_kafka.schema_registry import SchemaRegistryClient, SchemaRegistryError
+from confluent_kafka.schema_registry import SchemaRegistryError
 from google.protobuf import descriptor_pb2, descriptor_pool
 from protobufs import (
     AMBIGUOUS,
     as_text,
     assert_descriptor_has,
     assert_readers_see,
+    client,
     encoded,
     order_file,
     post,
@@ -26,10 +27,6 @@ COUNTED = {"Order": (0,), "Order.Paid": (0, 1), "Order.Refunded": (0, 2)}
 FOREIGN = as_text(order_file(), spells_entries=False)
 POOL = descriptor_pool.DescriptorPool()
 PAID = POOL.Add(order_file()).pool.FindMessageTypeByName("shop.Order.Paid")
-
-
-def client(broker):
-    return SchemaRegistryClient({"url": broker.registry_url})
 
 
 def produce(broker, topic, kind, registers=False, **fields):

@@ -2,13 +2,13 @@
 
 import pytest
 from applications import schema_id
-from confluent_kafka.schema_registry import SchemaRegistryClient, SchemaRegistryError
+from confluent_kafka.schema_registry import SchemaRegistryError
 from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer
 from confluent_kafka.schema_registry.rule_registry import RuleRegistry
 from confluent_kafka.schema_registry.serde import RuleExecutor
 from confluent_kafka.serialization import SerializationContext
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory, text_format
-from protobufs import encoded, read, write
+from protobufs import client, encoded, read, write
 
 TEXT = """syntax = "proto3";
 message Order { map<string, int64> counts = 1; message Line { int32 amount = 1; } repeated Line lines = 2; }"""
@@ -30,10 +30,6 @@ FILE = text_format.Parse(
 POOL = descriptor_pool.DescriptorPool()
 ORDER = POOL.Add(FILE).message_types_by_name["Order"]
 LINE = ORDER.nested_types_by_name["Line"]
-
-
-def client(broker):
-    return SchemaRegistryClient({"url": broker.registry_url})
 
 
 def register(broker, topic, text=TEXT, **members):

@@ -119,3 +119,14 @@ def new_topic(*sites, **options):
 
 def numbered(prefix, count):
     return [f"{prefix}-{number}".encode() for number in range(count)]
+
+
+def await_error(site, topic, remote):
+    return wait_for(lambda: site.replicator(topic, remote).get("error"), "the replicator's error", SECONDS, 0.05)
+
+
+def replicate(name, *sites, at=None):
+    clusters = ",".join(site.name for site in sites)
+    for site in at or sites:
+        site.ctl("tenants", "update", "public", "--allowed-clusters", clusters)
+        site.ctl("topicPolicies", "set-replication-clusters", name, "--clusters", clusters)

@@ -16,7 +16,7 @@ from confluent_kafka.admin import AdminClient
 from deviations import Needed
 from rest import topic_path
 from secured import Caller, settings, token
-from sites import SECONDS, TENANT, GeoBroker, new_namespace, new_topic, numbered, running
+from sites import SECONDS, TENANT, GeoBroker, await_error, new_namespace, new_topic, numbered, running
 from waiting import wait_for
 
 SETTINGS = ("forceDeleteNamespaceAllowed=true", "forceDeleteTenantAllowed=true", "kafkaServicePort=0")
@@ -47,10 +47,6 @@ def namespace_of(topic):
 
 def topics(site, namespace):
     return site.must("GET", f"namespaces/{namespace}/topics").json()
-
-
-def failure(site, topic, remote):
-    return wait_for(lambda: site.replicator(topic, remote).get("error"), "the replicator's error", SECONDS)
 
 
 def stuck(site, topic=None, partitions=0, own_list=False):
@@ -121,7 +117,7 @@ def test_a_failure_shows_in_statistics_metrics_and_health(here, down):
     topic = stuck(here, partitions=2)
     last, namespace = f"{topic}-partition-1", namespace_of(topic)
     here.send(f"{topic}-partition-0", [b"other"])
-    assert "refused" in failure(here, last, down)
+    assert "refused" in await_error(here, last, down)
     wait_for(lambda: here.replicator(last, down)["replicationDelayInSeconds"], "a delay", SECONDS)
     whole = here.must("GET", f"{topic_path(topic)}/partitioned-stats?perPartition=true").json()
     total, parts = whole["replication"]["down"], [part["replication"]["down"] for part in whole["partitions"].values()]

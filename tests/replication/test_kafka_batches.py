@@ -12,18 +12,11 @@ from mirroring import Log, until
 from producers import PARTITIONS, stream
 from rawpulsar import Connection, crc32c
 from replicator import POSITION
-from sites import SECONDS, introduce, numbers
+from sites import SECONDS, introduce, numbers, replicate
 
 OXBOW = "oxbow-client-0.4.0"  # any other replicator is closed after a pause, and hears no refusal
 HEADER_BYTES = 61
 TRANSACTIONAL, CONTROL = 16, 32
-
-
-def replicate(name, *sites):
-    clusters = ",".join(site.name for site in sites)
-    for site in sites:
-        site.ctl("tenants", "update", "public", "--allowed-clusters", clusters)
-        site.ctl("topicPolicies", "set-replication-clusters", name, "--clusters", clusters)
 
 
 def create(*sites, configs=None):
@@ -38,10 +31,6 @@ def as_written(batch):
     """All but the offset, the leader epoch, the CRC, the producer and its transaction."""
     attributes, *rest = struct.unpack_from(">hiqq14xi", batch, 21)
     return attributes & ~TRANSACTIONAL, *rest, batch[HEADER_BYTES:]
-
-
-def values(log):
-    return [message.value() for message in records.read(log.bootstrap, log.name)]
 
 
 @pytest.mark.parametrize("codec", ["none", "gzip"])
@@ -76,7 +65,7 @@ def test_what_just_fits_the_limit_of_both_clusters_arrives(east, west):
     assert len(source.batches()[0]) == 2000
     east.send(topic, [b"p" * 1950])
     until(lambda: copy.offset() == 2 or east.replicator(topic, west).get("error"), "the copy")
-    assert values(copy) == values(source)
+    assert copy.values() == source.values()
 
 
 def test_producers_of_two_clusters_may_have_the_same_id(new_sites):
@@ -96,10 +85,10 @@ def test_producers_of_two_clusters_may_have_the_same_id(new_sites):
             else:
                 producer.commit_transaction(SECONDS)
                 expected.append(value + b" in " + site.name.encode())
-            until(lambda site=site: values(Log(site, logs[0].name)) == expected, "the marker")
+            until(lambda site=site: Log(site, logs[0].name).values() == expected, "the marker")
             site.drain(topic, other)
     for log in logs:
-        assert values(log) == expected
+        assert log.values() == expected
         ids = [struct.unpack_from(">q", batch, 43)[0] for batch in log.batches()]
         assert ids.count(-1) == 2 and len(set(ids)) == 2
 
@@ -121,7 +110,7 @@ def test_a_batch_that_is_sent_again_after_crashes_is_stored_once(new_sites, inde
     source.write(["second"])
     east.drain(topic, west)
     west.drain(topic, east)
-    assert values(Log(west, source.name)) == values(source) == [b"first", b"second"]
+    assert Log(west, source.name).values() == source.values() == [b"first", b"second"]
 
 
 def test_a_compacted_batch_is_not_sent_back(new_sites):
@@ -142,7 +131,7 @@ def test_a_compacted_batch_is_not_sent_back(new_sites):
     until(lambda: entries() == 0, "the log is compacted and trimmed")
     west.ctl("topicPolicies", "set-replication-clusters", name, "--clusters", "east,west")
     west.drain(topic, east)
-    assert (values(source), values(copy)) == ([b"old", b"new"], [b"new"])
+    assert (source.values(), copy.values()) == ([b"old", b"new"], [b"new"])
 
 
 def test_a_cluster_of_several_brokers_takes_batches(large_east, start_site):
@@ -196,7 +185,7 @@ def test_an_invalid_batch_is_not_stored(west):
             connection.connect(client_version=OXBOW)
             if send_batch(connection, f"{log.name}-partition-0", batch, count).name == "send_receipt":
                 stored.append(case)
-    assert stored == ["valid"] and values(log) == [b"valid"] * 2
+    assert stored == ["valid"] and log.values() == [b"valid"] * 2
 
 
 def test_only_a_role_that_may_consume_can_send_batches(east, start_site):

@@ -6,16 +6,9 @@ import socket
 import pytest
 import records
 from mirroring import EARLIEST, Log, until
-from sites import introduce, numbers
+from sites import introduce, numbers, replicate
 
 HOUR, DAY, WEEK, MONTH = (str(hours * 3600_000) for hours in (1, 24, 7 * 24, 30 * 24))
-
-
-def replicate(name, *sites, at=None):
-    clusters = ",".join(site.name for site in sites)
-    for site in at or sites:
-        site.ctl("tenants", "update", "public", "--allowed-clusters", clusters)
-        site.ctl("topicPolicies", "set-replication-clusters", name, "--clusters", clusters)
 
 
 def described(site, name):

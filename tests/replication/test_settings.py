@@ -5,12 +5,8 @@ import time
 
 import pytest
 from deviations import Needed
-from sites import SECONDS, new_namespace, new_topic, numbered
+from sites import await_error, new_namespace, new_topic, numbered
 from waiting import wait_for
-
-
-def await_error(site, topic, remote):
-    return wait_for(lambda: site.replicator(topic, remote).get("error"), "the replicator's error", SECONDS, 0.05)
 
 
 @pytest.mark.parametrize(
