@@ -13,6 +13,7 @@ from peers import Peers
 from stores import SETTINGS
 from toolchain import need
 
+pytest.register_assert_rewrite("bucket_programs", "kafka_move")
 chroots = itertools.count(1)
 
 

@@ -1,6 +1,8 @@
 """Marks that choose a test's S3 server, and settings and steps that the tests share."""
 
+import base64
 import contextlib
+import hashlib
 import math
 
 import pytest
@@ -18,6 +20,8 @@ on_both_in_soak = pytest.mark.parametrize(
 )
 
 SETTINGS = settings_of("buckets")
+PAGES = "/metrics", "/admin/v2/bookie-clusters", "/admin/v2/brokers/configuration/runtime"
+EXPIRE = "<Expiration><Days>30</Days></Expiration>"
 
 
 def storage(broker, *words, status=0):
@@ -63,6 +67,12 @@ def wait_until_repacked(bucket):
     assert bucket.keys("oxbow/c/")
 
 
+def restart_cold(broker, bucket):
+    """Afterwards all reads come from chunks."""
+    broker.restart("kill")
+    wait_until_repacked(bucket)
+
+
 class Loads(contextlib.ExitStack):
     """Kafka and Pulsar clients that run until the context is left, and must see each record once and in order."""
 
@@ -90,3 +100,36 @@ class Loads(contextlib.ExitStack):
         """After a restart, which empties the caches: every record is there, at the offset that was acknowledged."""
         assert_intact(self.broker, "busy", self.pulsar.sent)
         self.kafka.assert_stored(self.broker.bootstrap)
+
+
+def assert_kept(secrets, broker, bucket):
+    """No secret is in the log, the data folder, the bucket or an answer."""
+    texts = {page: broker.http("GET", page).ok().body for page in PAGES}
+    for verb in ("get", "precheck"):
+        texts[verb] = storage(broker, verb, "default", "-o", "json").encode()
+    assert broker.stop() == 0
+    texts |= {path: path.read_bytes() for path in (broker.log_file, *broker.data.rglob("*")) if path.is_file()}
+    # The broker's last delete may still be on its way, so any answer will do.
+    texts |= {key: bucket.store.call("GET", f"/{bucket.name}/{key}").body for key in bucket.keys()}
+    assert not [where for where, text in texts.items() if any(secret.encode() in text for secret in secrets)]
+
+
+def assert_no_append_failed(bucket):
+    """Clients would hide a failure by sending again. But a broker that fails an append begins a new journal."""
+    assert len({key.split("/")[2] for key in bucket.keys() if key.startswith(("oxbow/j/", "oxbow/n/"))}) == 1
+
+
+def configure(bucket, what, xml):
+    body = f"<{what}Configuration>{xml}</{what}Configuration>".encode()
+    md5 = base64.b64encode(hashlib.md5(body).digest()).decode()
+    bucket.store.call("PUT", f"/{bucket.name}", f"{what.lower()}=", body, more={"content-md5": md5}).ok()
+
+
+def rule(matching="", action=EXPIRE, status="Enabled"):
+    return f"<Rule><Status>{status}</Status><Filter>{matching}</Filter>{action}</Rule>"
+
+
+def health_warning(broker):
+    answer = broker.must("GET", "brokers/health")
+    assert answer.text == "ok"
+    return answer.headers.get("X-Oxbow-Warning", "")

@@ -7,10 +7,9 @@ import urllib.parse
 
 import pytest
 import rest
-import test_conformance
-import test_s3_port
 from aftermath import restart_without
 from azure_blob import ACCOUNT, KEY, Azurite, sas_token
+from bucket_programs import assert_conformance, assert_object_operations, assert_paged_listing, drive, prepare_files
 from certificates import Authority
 from cloud_services import SUBJECT, CloudServices, Handler, Listener
 from kafka_variants import start
@@ -18,9 +17,7 @@ from load import lines
 from oxbowd import checked_broker
 from ports import HOST, free_port
 from storage_moves import empty, move
-from stores import DEADLINE, SETTINGS, Loads, data_objects, storage
-from test_credentials import assert_kept, assert_no_append_failed
-from test_s3_port import drive, prepare_files
+from stores import DEADLINE, SETTINGS, Loads, assert_kept, assert_no_append_failed, data_objects, storage
 from toolchain import need
 from waiting import wait_for
 
@@ -50,15 +47,15 @@ def test_objects_are_written_read_listed_and_deleted(azurite, tmp_path, monkeypa
     values = {"KEY": f"{KEY}\n", "SAS_TOKEN": f"?{sas_token()}", "CONNECTION_STRING": connection}
     monkeypatch.setenv(f"AZURE_STORAGE_{variable}", values[variable])
     prepare_files(tmp_path, monkeypatch)
-    test_s3_port.test_objects_are_written_read_listed_and_deleted(azurite.new_bucket(), tmp_path)
+    assert_object_operations(azurite.new_bucket(), tmp_path)
 
 
 def test_a_listing_has_several_pages(container):
-    test_s3_port.test_a_listing_has_several_pages(container)
+    assert_paged_listing(container)
 
 
-def test_it_passes_the_conformance_suite(container, request, tmp_path):
-    test_conformance.test_scenario_01_a_bucket_passes_the_conformance_suite(container, "lmdb", request, tmp_path)
+def test_it_passes_the_conformance_suite(container, tmp_path):
+    assert_conformance(container, f"lmdb:{tmp_path}/metadata")
 
 
 def test_each_misconfiguration_is_named_without_the_token(container):

@@ -4,14 +4,14 @@ import contextlib
 
 import pytest
 from confluent_kafka import Producer, TopicPartition
-from cutover import Cutover
+from kafka_move import assert_move_from_kafka
 from kafka_server import tool
 from load import lines
 from mirroring import Log, until
-from producers import PARTITIONS, Application, move, stream
+from producers import PARTITIONS, stream
 from records import assigned, client_config, read, write
 from rest import topic_path
-from stores import DEADLINE, wait_until_repacked
+from stores import DEADLINE, restart_cold, wait_until_repacked
 from toolchain import need
 from word_count import Text, WordCount
 from workloads import Workload
@@ -21,12 +21,6 @@ from workloads import Workload
 def latency(proxy):
     need("java", "mvn")
     proxy.delays.update(PUT=0.02, GET=0.01)
-
-
-def restart_cold(broker, bucket):
-    """Afterwards all reads come from chunks."""
-    broker.restart("kill")
-    wait_until_repacked(bucket)
 
 
 def test_kafka_clients_produce_and_consume_in_groups(broker, bucket):
@@ -118,14 +112,4 @@ def test_scenario_16_a_topic_is_compacted(broker, bucket):
 
 @pytest.mark.soak
 def test_a_mirror_is_copied_forwarded_and_promoted(peers, broker, bucket):
-    kafka = peers.kafka()
-    source = Log(kafka, "orders").create(PARTITIONS).write(range(1000))
-    source.commit(500)
-    with Application("librdkafka") as application:
-        move(Cutover(broker).create(kafka), source, [application], "idempotent")
-    kafka.kill()
-    restart_cold(broker, bucket)
-    copy = Log(broker, source.name)
-    application.check(copy)
-    assert copy.committed() == 500
-    assert [m.value() for m in read(copy.bootstrap, copy.name)[:1000]] == [b"%d" % n for n in range(1000)]
+    assert_move_from_kafka(peers, broker, bucket)

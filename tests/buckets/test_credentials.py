@@ -3,10 +3,8 @@
 import pytest
 from credential_services import CredentialServices
 from object_stores import ROOT
-from stores import DEADLINE, SETTINGS, Loads, storage
+from stores import DEADLINE, SETTINGS, Loads, assert_kept, assert_no_append_failed
 from waiting import wait_for
-
-PAGES = "/metrics", "/admin/v2/bookie-clusters", "/admin/v2/brokers/configuration/runtime"
 
 
 @pytest.fixture
@@ -17,23 +15,6 @@ def services(minio, proxy, tmp_path, monkeypatch):
     with CredentialServices(tmp_path, minio.temporary, seconds=2) as started:
         proxy.is_expired = started.is_expired
         yield started
-
-
-def assert_kept(secrets, broker, bucket):
-    """No secret is in the log, the data folder, the bucket or an answer."""
-    texts = {page: broker.http("GET", page).ok().body for page in PAGES}
-    for verb in ("get", "precheck"):
-        texts[verb] = storage(broker, verb, "default", "-o", "json").encode()
-    assert broker.stop() == 0
-    texts |= {path: path.read_bytes() for path in (broker.log_file, *broker.data.rglob("*")) if path.is_file()}
-    # The broker's last delete may still be on its way, so any answer will do.
-    texts |= {key: bucket.store.call("GET", f"/{bucket.name}/{key}").body for key in bucket.keys()}
-    assert not [where for where, text in texts.items() if any(secret.encode() in text for secret in secrets)]
-
-
-def assert_no_append_failed(bucket):
-    """Clients would hide a failure by sending again. But a broker that fails an append begins a new journal."""
-    assert len({key.split("/")[2] for key in bucket.keys() if key.startswith(("oxbow/j/", "oxbow/n/"))}) == 1
 
 
 def wait_for_new_key(proxy):

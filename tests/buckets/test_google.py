@@ -5,14 +5,11 @@ import json
 import types
 
 import pytest
-import test_conformance
-import test_s3_port
+from bucket_programs import assert_conformance, assert_object_operations, drive, prepare_files
 from cloud_services import METADATA, SUBJECT, CloudServices
 from google.auth import identity_pool, jwt
 from google.oauth2 import service_account
-from stores import DEADLINE, SETTINGS, Loads, storage
-from test_credentials import assert_kept, assert_no_append_failed
-from test_s3_port import drive, prepare_files
+from stores import DEADLINE, SETTINGS, Loads, assert_kept, assert_no_append_failed, storage
 from waiting import wait_for
 
 SCOPE = "https://www.googleapis.com/auth/devstorage.read_write"
@@ -35,12 +32,12 @@ def google(minio, bucket, key_file, monkeypatch):
 
 def test_objects_are_written_read_listed_and_deleted(bucket, tmp_path, monkeypatch):
     prepare_files(tmp_path, monkeypatch)
-    test_s3_port.test_objects_are_written_read_listed_and_deleted(bucket, tmp_path)
+    assert_object_operations(bucket, tmp_path)
 
 
 @pytest.mark.soak
-def test_it_passes_the_conformance_suite(bucket, request, tmp_path):
-    test_conformance.test_scenario_01_a_bucket_passes_the_conformance_suite(bucket, "lmdb", request, tmp_path)
+def test_it_passes_the_conformance_suite(bucket, tmp_path):
+    assert_conformance(bucket, f"lmdb:{tmp_path}/metadata")
 
 
 def test_rules_that_no_header_announces_are_found(google, bucket, new_broker):

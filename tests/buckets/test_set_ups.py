@@ -1,7 +1,6 @@
 """Buckets with lifecycle rules, versions or a demand for encryption, AWS's variables, and slow name servers."""
 
 import base64
-import hashlib
 import os
 import subprocess
 from pathlib import Path
@@ -11,29 +10,23 @@ from credential_services import CredentialServices
 from kafka_variants import start
 from object_stores import REGION, MinIO
 from ports import HOST, free_port
-from stores import DEADLINE, SETTINGS, log_in, on_garage, refused_register, storage, wait_until_repacked
+from stores import (
+    DEADLINE,
+    SETTINGS,
+    configure,
+    health_warning,
+    log_in,
+    on_garage,
+    refused_register,
+    rule,
+    storage,
+    wait_until_repacked,
+)
 from waiting import wait_for
 
-EXPIRE = "<Expiration><Days>30</Days></Expiration>"
 PRUNE = "<NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration>"
 LARGE = "<ObjectSizeGreaterThan>1000000</ObjectSizeGreaterThan>"
 EXPIRES, VERSIONS = "expires objects", "keeps old versions"
-
-
-def configure(bucket, what, xml):
-    body = f"<{what}Configuration>{xml}</{what}Configuration>".encode()
-    md5 = base64.b64encode(hashlib.md5(body).digest()).decode()
-    bucket.store.call("PUT", f"/{bucket.name}", f"{what.lower()}=", body, more={"content-md5": md5}).ok()
-
-
-def rule(matching="", action=EXPIRE, status="Enabled"):
-    return f"<Rule><Status>{status}</Status><Filter>{matching}</Filter>{action}</Rule>"
-
-
-def health_warning(broker):
-    answer = broker.must("GET", "brokers/health")
-    assert answer.text == "ok"
-    return answer.headers.get("X-Oxbow-Warning", "")
 
 
 @pytest.fixture(params=["reads the rules", "may not read the rules"])

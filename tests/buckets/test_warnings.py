@@ -1,11 +1,10 @@
 """What an operator is told, and what is held back, when something changes in a bucket that is in use."""
 
 import pytest
+from cold_tier import tier, wait_for_tiers
 from moving import Operator
 from object_stores import ROOT
-from stores import DEADLINE, SETTINGS, log_in, storage
-from test_cold_tier import tier, wait_for_tiers
-from test_set_ups import EXPIRE, configure, health_warning, rule
+from stores import DEADLINE, EXPIRE, SETTINGS, configure, health_warning, log_in, rule, storage
 from waiting import wait_for
 
 MONTHLY = rule(action=f"<ID>monthly</ID>{EXPIRE}")

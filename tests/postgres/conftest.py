@@ -15,7 +15,7 @@ from peers import Peers
 from postgres import NEWEST
 from toolchain import need
 
-pytest.register_assert_rewrite("balancing", "written_data")
+pytest.register_assert_rewrite("balancing", "kafka_move", "written_data")
 numbers = itertools.count(1)
 
 

@@ -4,10 +4,10 @@ import contextlib
 import shutil
 
 import pytest
-import test_clients
 from balancing import assert_hot_broker_sheds, assert_large_bundles_split
 from bucket_proxy import BucketProxy
 from deviations import BY_NUMBER, Needed, fixed_owners
+from kafka_move import assert_move_from_kafka
 from load import KafkaLoad
 from mirroring import Log
 from producers import PARTITIONS, stream
@@ -97,7 +97,7 @@ def test_large_bundles_are_split(brokers):
 @pytest.mark.soak
 def test_a_mirror_is_copied_forwarded_and_promoted(peers, brokers, bucket):
     need("java", "mvn")
-    test_clients.test_a_mirror_is_copied_forwarded_and_promoted(peers, brokers.start(2)[0], bucket)
+    assert_move_from_kafka(peers, brokers.start(2)[0], bucket)
 
 
 @pytest.mark.soak
