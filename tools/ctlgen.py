@@ -84,15 +84,11 @@ def nouns(folder=SPEC):
     common = json.loads((folder / "common.json").read_text())
     found = [json.loads(path.read_text()) for path in sorted(folder.glob("*.json")) if path.name not in ("common.json", "help.json")]
     rows = {f"{noun['noun']} {row['verb']}": row for noun in found for row in noun["verbs"]}
-    routes = [route for group in restgen.groups(folder.parent / "rest").values() for route in group["routes"]]
-    stored_only = {f"{route['method']} {route['path']}" for route in routes if restgen.stored_only(route)}
     for noun in found:
         noun["verbs"] = [dict(resolved(row, noun["noun"], rows)) for row in noun["verbs"]]
         for row in noun["verbs"]:
             row["words"] = [word(item, common["args"], True) for item in row.get("args", [])] + [word(item, common["options"], False) for item in row.get("options", [])]
             row["routes"] = listed(row.get("route"))
-            if stored_only & set(row["routes"]) and row.get("summary"):
-                row["summary"] += " (stored but not enforced)"
         noun["sections"] = sections(noun["noun"], {row["verb"]: row for row in noun["verbs"]})
     return sorted(found, key=lambda noun: (noun.get("order", 500), noun["noun"]))
 

@@ -5,7 +5,7 @@ restgen.py spec/rest OUT-FOLDER   writes rest_routes.h: a macro of rows (struct 
 restgen.py --docs                 writes the tables in docs/reference/admin.md, and keeps the prose around them
 
 A group is a file of src/admin. Its `routes` have: method; path; handler (a function visible in that file); arg (a C expression, default NULL);
-state (done, or kept: stored and shown, nothing follows it); note (what differs from Pulsar, in a few words); help. In a path `{topic}` and
+state (done, or kept: it only shows or removes a stored value of a feature that Oxbow lacks); note (what differs from Pulsar, in a few words); help. In a path `{topic}` and
 `{namespace}` at its beginning stand for the whole prefix, other names in braces match any segment. The first route that matches wins: a literal
 path stands before one with a name. `body` names one of the group's `bodies`: the members that the request's object may have.
 `bookies_only` marks a value that has no effect on an embedded store, `cluster_only` one that has none on embedded metadata.
@@ -35,7 +35,7 @@ PERMISSIONS = ("superuser", *TENANT_PERMISSIONS, "authenticated", "public")
 OWNERS = ("any", "topic", "bundle", "policies", "broker", "leader", "group")
 GUEST_RULES = ("served", "refused", "own_topics", "pulsar", "pulsar_unless_held", "pulsar_if_owner")
 METHODS = ("GET", "PUT", "POST", "DELETE")
-STATES = {"done": "supported", "kept": "stored only"}
+STATES = {"done": "supported", "kept": "clean-up only"}
 MARK = re.compile(r"(<!-- routes: ([a-z_ ]+) -->\n)(.*?)(<!-- end of routes -->)", re.S)
 
 
@@ -160,15 +160,10 @@ def check(group):
         seen.append(row)
 
 
-def stored_only(row):
-    """True if the route sets a value that the broker does not enforce."""
-    return row["state"] == "kept" and row["method"] in ("PUT", "POST")
-
-
 def initializer(group, row):
     members = json.dumps(", ".join(group["bodies"][row["body"]])) if "body" in row else "NULL"
     fields = [json.dumps(row["method"]), json.dumps(checked_pattern(row["path"])), row["handler"], row.get("arg", "NULL")]
-    flags = map(json.dumps, (stored_only(row), row.get("bookies_only", False), row.get("cluster_only", False), row.get("authorization_only", False)))
+    flags = map(json.dumps, (row.get("bookies_only", False), row.get("cluster_only", False), row.get("authorization_only", False)))
     guest = f"ADMIN_GUEST_{guest_rule(group, row).upper()}"
     return f"    {{{', '.join([*fields, members, *scope(group, row), *flags, permission_member(group, row), guest])}}},"
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares Pulsar's routes with Oxbow's, and writes the list of those that a take ends.
+"""Compares Pulsar's routes with Oxbow's, and writes the lists of those that a take ends and of those that answer 501.
 
 usage: routegen.py spec/pulsar_routes.json OUT-FOLDER   unsupported_routes.h
 """
@@ -8,7 +8,7 @@ import fnmatch
 import json
 import re
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -55,11 +55,27 @@ def initializer(group: Row) -> str:
     return f"{{{', '.join(members)}}},"
 
 
+def macro(name: str, rows: Iterable[str]) -> str:
+    return " \\\n    ".join([f"#define {name}", *rows])
+
+
+def refusals(found: list[Row]) -> Iterator[str]:
+    """A macro with the reason of each group that has a refusal, and one with all their routes."""
+    rows = []
+    for group in (group for group in found if "refusal" in group):
+        name = f"ADMIN_LACKS_{group['refusal']}"
+        yield macro(name, [json.dumps(f"Oxbow does not support {group['name']}: {group['remedy']}")])
+        for method, path in map(str.split, group["routes"]):
+            pattern = re.sub(r"\{[^}]*\}", "*", path.lstrip("/"))
+            rows.append(f'{{.method = "{method}", .path = "{pattern}", .arg = {name}}},')
+    yield macro("ADMIN_ROUTES_REFUSED", rows)
+
+
 def main(spec: str, folder: str) -> None:
-    rows = map(initializer, groups(json.loads(Path(spec).read_text())))
-    macro = " \\\n    ".join(["#define GUEST_UNSUPPORTED", *rows])
+    found = list(groups(json.loads(Path(spec).read_text())))
+    macros = "\n".join([macro("GUEST_UNSUPPORTED", map(initializer, found)), *refusals(found)])
     Path(folder).mkdir(parents=True, exist_ok=True)
-    Path(folder, "unsupported_routes.h").write_text(f"// Generated from spec/pulsar_routes.json.\n{macro}\n")
+    Path(folder, "unsupported_routes.h").write_text(f"// Generated from spec/pulsar_routes.json.\n{macros}\n")
 
 
 if __name__ == "__main__":

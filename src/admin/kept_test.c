@@ -106,15 +106,9 @@ static void test_parts_of_a_cluster_lie_where_pulsar_looks(void **state)
     (void)state;
     struct world w;
     world_start(&w);
-    expect(&w, "PUT", "clusters/c2", "{\"serviceUrl\":\"http://h:80\"}", 200, "");
-    expect(&w, "POST", "clusters/c1/peers", "[\"c2\"]", 204, "");
-    expect_json(&w, "/admin/clusters/c1", "{\"serviceUrl\":\"http://h:80\",\"later\":1,\"peerClusterNames\":[\"c2\"]}");
     expect(&w, "POST", "clusters/c1/failureDomains/d", "{\"brokers\":[\"b:1\"],\"later\":1}", 204, "");
     expect_json(&w, "/admin/clusters/c1/failureDomain/d", "{\"brokers\":[\"b:1\"]}");
     expect(&w, "POST", "clusters/c1/failureDomains/e", "{\"brokers\":[\"b:1\"]}", 409, "already exists in d");
-    expect(&w, "POST", "clusters/c1/migrate?migrated=true", "{\"brokerServiceUrl\":\"pulsar://o:1\"}", 200, "");
-    expect_json(&w, "/admin/clusters/c1/policies",
-                "{\"migrated\":true,\"migratedClusterUrl\":{\"brokerServiceUrl\":\"pulsar://o:1\"}}");
     world_end(&w);
 }
 
@@ -160,8 +154,7 @@ static void test_local_policies_begin_with_the_bundles(void **state)
     expect(&w, "GET", "namespaces/t/n/persistence/bookieAffinity", "", 200, "{\"bookkeeperAffinityGroupPrimary\":\"5\"}");
     expect(&w, "DELETE", "namespaces/t/n/antiAffinity", "", 204, "");
     expect(&w, "DELETE", "namespaces/t/n/persistence/bookieAffinity", "", 204, "");
-    expect(&w, "POST", "namespaces/t/n/migration", "true", 204, "");
-    expect_json(&w, "/admin/local-policies/t/n", "{\"bundles\":{\"boundaries\":[\"0x00000000\",\"0x80000000\",\"0xffffffff\"],\"numBundles\":2},\"migrated\":true}");
+    expect_json(&w, "/admin/local-policies/t/n", "{\"bundles\":{\"boundaries\":[\"0x00000000\",\"0x80000000\",\"0xffffffff\"],\"numBundles\":2},\"migrated\":false}");
     world_end(&w);
 }
 
@@ -238,9 +231,6 @@ static void test_long_lists_hold_nobody_up(void **state)
     (void)state;
     struct world w;
     world_start(&w);
-    expect(&w, "PUT", "clusters/c2", "{\"serviceUrl\":\"http://h:80\"}", 200, "");
-    expect(&w, "POST", "clusters/c1/peers", "[\"c2\",\"c2\"]", 204, "");
-    expect(&w, "GET", "clusters/c1/peers", "", 200, "[\"c2\"]");
     expect(&w, "POST", "namespaces/t/n/replication", "[\"c1\",\"c1\"]", 200, "");
     expect(&w, "GET", "namespaces/t/n/replication", "", 200, "[\"c1\"]");
     expect(&w, "POST", "clusters/c1/failureDomains/twice", "{\"brokers\":[\"x\",\"x\"]}", 204, "");
@@ -258,34 +248,59 @@ static void test_long_lists_hold_nobody_up(void **state)
     world_end(&w);
 }
 
-static void test_groups_quotas_and_racks_are_kept(void **state)
+// What Pulsar or an earlier release has stored can be read, written back and removed.
+static void test_stored_peers_and_migrations_can_be_removed(void **state)
 {
     (void)state;
     struct world w;
     world_start(&w);
-    world_put(&w, "/admin/resourcegroups/g", "{\"publishRateInMsgs\":1,\"later\":1}");
-    expect(&w, "PUT", "resourcegroups/g", "{\"publishRateInBytes\":\"5000000000\"}", 204, "");
-    expect_json(&w, "/admin/resourcegroups/g", "{\"publishRateInMsgs\":1,\"later\":1,\"publishRateInBytes\":5000000000}");
-    expect(&w, "POST", "namespaces/t/n/resourcegroup/g", "", 204, "");
-    for (const char *const *ns = (const char *const[]){"o", "p", "q", NULL}; *ns; ns++) { // the first one in it ends the search
-        OX_CLEANUP(ox_free_ptr)
-        char *path = ox_asprintf("/admin/policies/t/%s", *ns);
-        world_put(&w, path, "{\"resource_group_name\":\"g\"}");
-    }
+    static const char cluster[] = "{\"serviceUrl\":\"http://h:80\",\"peerClusterNames\":[\"c2\"],\"migrated\":true}";
+    world_put(&w, "/admin/clusters/c1", cluster);
+    expect(&w, "POST", "clusters/c1", cluster, 200, "");
+    expect(&w, "GET", "clusters/c1/peers", "", 200, "[\"c2\"]");
+    expect(&w, "POST", "clusters/c1/peers", "[\"c2\",\"c3\"]", 501, "peer clusters");
+    expect(&w, "POST", "clusters/c1/peers", "[\"c2\"]", 204, "");
+    expect(&w, "POST", "clusters/c1/peers", "[]", 204, "");
+    expect(&w, "GET", "clusters/c1/peers", "", 200, "[]");
+    world_put(&w, "/admin/clusters/c1/policies", "{\"migrated\":true,\"later\":1}");
+    expect(&w, "GET", "clusters/c1/migrate", "", 200, "\"migrated\":true");
+    expect(&w, "POST", "clusters/c1/migrate?migrated=true", "{}", 200, "");
+    expect(&w, "POST", "clusters/c1/migrate?migrated=false", "{}", 200, "");
+    expect_json(&w, "/admin/clusters/c1/policies", "{\"migrated\":false,\"later\":1}");
+    world_put(&w, "/admin/policies/t/n", "{\"migrated\":true}");
+    world_put(&w, "/admin/local-policies/t/n", "{\"migrated\":true}");
+    expect(&w, "POST", "namespaces/t/n/migration", "true", 204, "");
+    expect(&w, "POST", "namespaces/t/n/migration", "false", 204, "");
+    expect_json(&w, "/admin/policies/t/n", "{\"migrated\":false}");
+    expect_json(&w, "/admin/local-policies/t/n", "{\"migrated\":false}");
+    world_end(&w);
+}
+
+static void test_a_stored_resource_group_stays_until_it_is_removed(void **state)
+{
+    (void)state;
+    struct world w;
+    world_start(&w);
+    world_put(&w, "/admin/resourcegroups/g", "{\"publishRateInMsgs\":1}");
+    world_put(&w, "/admin/policies/t/n", "{\"resource_group_name\":\"g\"}");
+    world_put(&w, "/admin/policies/t/o", "{\"resource_group_name\":\"g\"}");
+    expect(&w, "POST", "namespaces/t/n/messageTTL", "5", 204, "");
+    expect(&w, "GET", "namespaces/t/n/resourcegroup", "", 200, "g");
+    expect(&w, "GET", "resourcegroups", "", 200, "[\"g\"]");
+    expect(&w, "GET", "resourcegroups/g", "", 200, "{\"publishRateInMsgs\":1}");
     expect(&w, "DELETE", "resourcegroups/g", "", 412, "namespace t/n is in g");
-    for (const char *const *ns = (const char *const[]){"o", "p", "q", NULL}; *ns; ns++) {
-        OX_CLEANUP(ox_free_ptr)
-        char *path = ox_asprintf("/admin/policies/t/%s", *ns);
-        world_put(&w, path, "{}");
-    }
     expect(&w, "DELETE", "namespaces/t/n/resourcegroup", "", 204, "");
+    expect(&w, "DELETE", "namespaces/t/o/resourcegroup", "", 204, "");
     expect(&w, "DELETE", "resourcegroups/g", "", 204, "");
-    world_put(&w, "/loadbalance/resource-quota/default", "null"); // Pulsar writes it for a missing body
-    expect(&w, "GET", "resource-quotas", "", 200, "\"msgRateIn\":40.0");
-    expect(&w, "POST", "resource-quotas", "{\"msgRateIn\":1}", 204, "");
-    expect(&w, "GET", "resource-quotas/t/n/0x00000000_0x80000000", "", 200, "\"msgRateIn\":1.0");
-    expect(&w, "POST", "resource-quotas/t/n/0x00000000_0x80000000", "{\"memory\":2}", 204, "");
-    expect_json(&w, "/loadbalance/resource-quota/t/n/0x00000000_0x80000000", "{\"msgRateIn\":0.0,\"msgRateOut\":0.0,\"bandwidthIn\":0.0,\"bandwidthOut\":0.0,\"memory\":2.0,\"dynamic\":true}");
+    expect_json(&w, "/admin/resourcegroups/g", NULL);
+    world_end(&w);
+}
+
+static void test_racks_are_kept(void **state)
+{
+    (void)state;
+    struct world w;
+    world_start(&w);
     expect(&w, "POST", "bookies/racks-info/b:1?group=g1", "{\"rack\":\"/r\",\"hostname\":\"h\"}", 204, "");
     expect(&w, "POST", "bookies/racks-info/b:2?group=g1", "{\"rack\":\"/r\"}", 204, "");
     expect(&w, "POST", "bookies/racks-info/b:1?group=g2", "{\"rack\":\"/s\"}", 204, "");
@@ -343,10 +358,6 @@ static void test_wrong_bodies_and_names_are_refused(void **state)
         const char *says;
     } calls[] = {
         {"POST", "clusters/c1/peers", "[1]", 400, "a list of cluster names"},
-        {"POST", "clusters/c1/peers", "[\"c1\"]", 412, "c1 itself"},
-        {"POST", "clusters/c1/peers", "[\"c9\"]", 412, "Peer cluster c9"},
-        {"POST", "clusters/c1/migrate", "", 400, "brokerServiceUrl"},
-        {"POST", "clusters/c1/migrate", "{\"serviceUrl\":7}", 400, "\\\"serviceUrl\\\" must be a string"},
         {"POST", "clusters/c1/failureDomains/d", "", 400, "\\\"brokers\\\""},
         {"POST", "clusters/c1/failureDomains/d%2Fe", "{}", 412, "Failure domain name is not valid: d/e"},
         {"POST", "clusters/c1/failureDomains/..", "{}", 412, "Failure domain name is not valid: .."},
@@ -366,15 +377,7 @@ static void test_wrong_bodies_and_names_are_refused(void **state)
         {"GET", "namespaces/c1/antiAffinity/g?tenant=a%2Fb", "", 412, "Tenant name is not valid: a/b"},
         {"POST", "namespaces/t/n/persistence/bookieAffinity", "[]", 400, "bookieAffinity"},
         {"POST", "namespaces/t/n/migration", "\"yes\"", 400, "true or false"},
-        {"POST", "namespaces/t/n/resourcegroup/g9", "", 412, "ResourceGroup does not exist: g9"},
-        {"PUT", "resourcegroups/a%2Fb", "{}", 412, "ResourceGroup name is not valid: a/b"},
-        {"PUT", "resourcegroups/g", "{\"publishRateInMsgs\":4294967296}", 400, "publishRateInMsgs"},
-        {"PUT", "resourcegroups/g", "{\"publishRateInMsgs\":", 400, "JSON"},
-        {"POST", "resource-quotas", "", 400, "resource quota: the body must be an object"},
-        {"POST", "resource-quotas", "{\"memory\":\"much\"}", 400, "\\\"memory\\\""},
-        {"GET", "resource-quotas/t/n/0x00000000_0x00000001", "", 412, "0x00000000_0x00000001 is not a bundle of t/n"},
-        {"GET", "resource-quotas/t/a%20b/0x00000000_0x80000000", "", 412, "namespace t/a b: the name is not valid"},
-        {"DELETE", "resource-quotas/t/n/0x00000000_0x80000000", "", 404, "0x00000000_0x80000000"},
+        {"GET", "resourcegroups/a%2Fb", "", 412, "ResourceGroup name is not valid: a/b"},
         {"POST", "bookies/racks-info/b:1", "{}", 412, "'group' parameters is missing"},
         {"POST", "bookies/racks-info/b:1?group=g", "{\"rack\":\"/a/b\"}", 412, "/a/b has a slash"},
         {"GET", "bookies/racks-info/b:1", "", 404, "b:1"},
@@ -413,7 +416,9 @@ int main(void)
         cmocka_unit_test(test_a_split_that_was_cut_off_is_finished_by_the_next),
         cmocka_unit_test(test_a_split_into_too_many_is_refused),
         cmocka_unit_test(test_long_lists_hold_nobody_up),
-        cmocka_unit_test(test_groups_quotas_and_racks_are_kept),
+        cmocka_unit_test(test_stored_peers_and_migrations_can_be_removed),
+        cmocka_unit_test(test_a_stored_resource_group_stays_until_it_is_removed),
+        cmocka_unit_test(test_racks_are_kept),
         cmocka_unit_test(test_thresholds_of_offloading_lie_in_its_policies),
         cmocka_unit_test(test_no_body_takes_away_what_is_an_object_or_a_word),
         cmocka_unit_test(test_wrong_bodies_and_names_are_refused),

@@ -24,7 +24,6 @@ const struct admin_route_table *const admin_route_tables[] = {
     &admin_isolation,
     &admin_tenants,
     &admin_resource_groups,
-    &admin_resource_quotas,
     &admin_bookies,
     &admin_bookie_clusters,
     &admin_metadata,

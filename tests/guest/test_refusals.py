@@ -40,6 +40,22 @@ def test_a_topics_own_policy_keeps_its_bundle_on_pulsar_until_the_next_take(site
     assert site.holder(bundle) is guest
 
 
+def test_what_a_guest_refuses_to_set_is_preserved(site, namespace, guest):
+    path, group = f"namespaces/{namespace}", namespace.replace("/", "-")
+    quota = f"resource-quotas/{site.bundles(namespace)[0]}"
+    site.must(site.pulsar, "PUT", f"resourcegroups/{group}", {"publishRateInMsgs": 1000})
+    site.must(site.pulsar, "POST", f"{path}/resourcegroup/{group}")
+    site.must(site.pulsar, "POST", quota, {"msgRateIn": 7})
+    site.take(namespace)
+    assert site.rest(guest, "PUT", f"resourcegroups/{group}", {"publishRateInMsgs": 1}).status == 501
+    site.must(guest, "POST", f"{path}/messageTTL", 600)
+    site.give_back(namespace)
+    wait_for(lambda: site.must(site.pulsar, "GET", path).get("message_ttl_in_seconds"), "Pulsar has the change")
+    assert site.must(site.pulsar, "GET", path)["resource_group_name"] == group
+    assert site.must(site.pulsar, "GET", f"resourcegroups/{group}")["publishRateInMsgs"] == 1000
+    assert site.must(site.pulsar, "GET", quota)["msgRateIn"] == 7
+
+
 def test_schema_calls_for_pulsars_topic_work_through_a_guest(site, namespace, guest):
     site.must(site.pulsar, "PUT", f"persistent/{namespace}/t/subscription/s")
     path, schema = f"schemas/{namespace}/t", {"type": "STRING", "schema": "", "properties": {}}

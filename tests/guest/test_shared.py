@@ -111,12 +111,9 @@ def test_topic_policies_change_through_either_side(site, half, guest):
         assert answer.status == status
         assert "authoritative" not in answer.headers.get("Location", "")
 
-    for method, policy, value, feature in (
-        ("POST", "offloadPolicies", OFFLOAD, "offloading"),
-        ("PUT", "shadowTopics", [theirs], "shadow topics"),
-    ):
-        answer = site.rest(guest, method, f"{topic_path(ours)}/{policy}", value)
-        assert answer.status == 409 and feature in answer.reason(), answer.text
+    answer = site.rest(guest, "POST", f"{topic_path(ours)}/offloadPolicies", OFFLOAD)
+    assert answer.status == 409 and "offloading" in answer.reason(), answer.text
+    assert site.rest(guest, "PUT", f"{topic_path(ours)}/shadowTopics", [theirs]).status == 501
     assert site.rest(guest, "POST", f"{topic_path(ours)}/entryFilters", {"entryFilterNames": "f"}).status == 400
 
     site.give_back(half.namespace)

@@ -100,6 +100,11 @@ HISTORY_POSTS = {
 }
 SNAPSHOT_ANSWERS = ["metadata/snapshots", *(f"kafka/{path}" for path in ("users", "acls", "quotas", "quotas/usage"))]
 BROKER_ID = re.compile(r"127\.0\.0\.1:\d+")
+# What 0.7.0 has removed on purpose, because it had no effect. Upgrading has the steps.
+REMOVED = re.compile(
+    r"(noun|verb) .*(shadow|resource-?group|resource-quotas|peer-clusters|cluster-migration|migration-state)"
+    r"|route (\w+ .*/resource-quotas|(PUT|POST) .*/(shadowTopics|resourcegroup))"
+)
 PROGRAMS = ("oxbowd", "oxbowctl", "oxbow-bench", "oxbow-inspect")
 
 
@@ -250,6 +255,8 @@ def assert_still_offered(file, today):
     gone = []
     for line in file.read_text().splitlines():
         kind, name, *details = line.split("\t")
+        if REMOVED.match(f"{kind} {name}"):
+            continue
         if (kind, name) not in today:
             gone.append(f"{kind} {name}")
         elif lost := set(" ".join(details).split()) - today[kind, name]:

@@ -26,14 +26,20 @@ def differs(golden, status, summary, ours):
     return None if wanted == summary else f"{summary}, Pulsar: {wanted}"
 
 
+@pytest.fixture(scope="module")
+def tiered_broker(shared_broker):
+    shared_broker.name_cold_storage()
+    return shared_broker
+
+
 @pytest.mark.parametrize("name", LISTS)
-def test_answers_are_those_of_pulsar(shared_broker, name):
+def test_answers_are_those_of_pulsar(tiered_broker, name):
     golden = json.loads((GOLDEN / LISTS[name]).read_text())
     asked = [line for line, method, *_ in calls(name) if method not in ("SEND", "SUBSCRIBE", "CLOSE")]
     assert [one[0] for one in golden] == asked, f"golden/{LISTS[name]} is not of these calls: record it anew with capture_admin.py"
     wrong = []
     tenant = f"recorded{list(LISTS).index(name) + 1}" if list(LISTS).index(name) else "recorded"
-    for one, (line, status, summary, text, ours) in zip(golden, Run(shared_broker.web_url, shared_broker.url, tenant).all(name)):
+    for one, (line, status, summary, text, ours) in zip(golden, Run(tiered_broker.web_url, tiered_broker.url, tenant).all(name)):
         why = differs(one, status, summary, ours)
         if why:
             wrong.append(f"{line}\n    {why}\n    {text[:300]}")
@@ -259,16 +265,13 @@ def test_what_is_kept_for_other_brokers_outlives_a_kill(broker):
         "clusters/standalone/failureDomains/d": {"brokers": ["b:1"]},
         "clusters/standalone/namespaceIsolationPolicies/p": {"namespaces": ["a/b"], "primary": ["b"], "secondary": [], "auto_failover_policy": failover},
         "namespaces/public/default/persistence/bookieAffinity": {"bookkeeperAffinityGroupPrimary": "g"},
-        "resource-quotas/public/default/0x00000000_0x40000000": {"msgRateIn": 1.5, "msgRateOut": 2.0, "bandwidthIn": 3.0, "bandwidthOut": 4.0, "memory": 5.0, "dynamic": False},
     }
     for path, value in kept.items():
         assert broker.rest("POST", path, json.dumps(value)).status == 204
-    assert broker.rest("PUT", "resourcegroups/g", '{"publishRateInMsgs":1}').status == 204
     assert broker.rest("PUT", "namespaces/public/default/0x40000000_0x80000000/split").status == 204
     broker.restart("kill")
     for path, value in kept.items():
         assert broker.rest("GET", path).json() == value
-    assert broker.rest("GET", "resourcegroups/g").json()["publishRateInMsgs"] == 1
     assert broker.rest("GET", "namespaces/public/default/bundles").json()["boundaries"] == ["0x00000000", "0x40000000", "0x60000000", "0x80000000", "0xc0000000", "0xffffffff"]
 
 

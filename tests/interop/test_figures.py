@@ -124,6 +124,7 @@ def test_an_offload_fails_as_its_status_says(shared_broker):
 
 
 def test_offload_policies_outlive_a_kill(broker):
+    broker.name_cold_storage()
     path = path_of("kept")
     assert broker.rest("PUT", path).status == 204
     sent = {"managedLedgerOffloadDriver": "aws-s3", "managedLedgerOffloadBucket": "b", "managedLedgerOffloadedReadPriority": "tiered-storage-first",

@@ -30,7 +30,7 @@ OTHERWISE = {
     r"^topics stats TEN/ns/none": "it may be a topic with partitions",
     r"^topics compaction-status .* -w": "asked until it is over, once or more often",
     r"^topics delete TEN/ns/(plain|part)$": "what is not deleted is a failure; the tool says so and ends with 0",
-    r"^(namespaces get-schema-autoupdate-strategy|topics get-shadow-topics) ": "nothing set is no failure",
+    r"^namespaces get-schema-autoupdate-strategy ": "nothing set is no failure",
     r"^namespaces get-anti-affinity-namespaces ": "/admin/v2, where the tool asks /admin",
     r" set-offload-policies ": "by the names that hold for every driver",
     r"^topics expire-messages-all-subscriptions ": "nothing to expire is no failure of this broker (docs/reference/admin.md)",
@@ -106,6 +106,7 @@ class Recording:
 
 @pytest.fixture(scope="module")
 def recording(broker):
+    broker.name_cold_storage()
     with CtlRun(broker.web_url, broker.url, "recorded", broker.folder) as run:
         yield Recording(run)
 
@@ -119,6 +120,7 @@ def recorded(recording):
 def own(broker, recording):
     """What came of the other ones, afterwards."""
     recording.advance(None)
+    broker.ctl("storage", "untier", "--all")
     with CtlRun(broker.web_url, broker.url, "own", broker.folder) as run:
         return list(run.answers(own_calls()))
 

@@ -90,23 +90,6 @@ def test_defaults_of_options_do_not_override_a_json_file(ctl):
 
 
 @pytest.mark.parametrize(
-    "line, stored_only",
-    [
-        ("topics set-shadow-topics {0} -t {0}", True),
-        ("topics create-subscription {} -s other --replicated", False),
-        ("topicPolicies set-retention {} -t 1h -s 1G", False),
-    ],
-)
-def test_verbs_say_when_their_value_is_not_enforced(shared_broker, ctl, topic, line, stored_only):
-    note, words = "stored but not enforced", line.format(topic).split()
-    assert ctl("topics", "create-subscription", topic, "-s", "s")[1] == ""
-    logged = len(shared_broker.log())
-    assert ctl(*words)[1].count(note) == stored_only
-    assert (note in ctl(*words[:2], "--help")[0]) == stored_only
-    assert (note in shared_broker.log()[logged:]) == stored_only
-
-
-@pytest.mark.parametrize(
     ("time", "size", "stored", "said"),
     [
         ("120s", "2048K", [2, 2], ""),

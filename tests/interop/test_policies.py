@@ -84,7 +84,6 @@ def test_topic_policies_outlive_a_kill(broker):
 
 def test_every_route_keeps_global_and_local_policies_apart(broker):
     path = made(broker, "t")
-    made(broker, "shadow")
     rate = {"dispatchThrottlingRateInMsg": 5}
     bodies = {
         "autoSubscriptionCreation": {"allowAutoSubscriptionCreation": False},
@@ -105,11 +104,9 @@ def test_every_route_keeps_global_and_local_policies_apart(broker):
         "schemaValidationEnforced": True,
         "subscriptionTypesEnabled": ["Shared"],
         "dispatcherPauseOnAckStatePersistent": None,
-        "offloadPolicies": {"managedLedgerOffloadDriver": "filesystem"},
-        "shadowTopics": ["persistent://public/default/shadow"],
     }
     routes = json.loads((Path(__file__).parents[2] / "spec/rest/topic_policies.json").read_text())["routes"]
-    routes = [route for route in routes if "entryFilters" not in route["path"]]  # no filter exists
+    routes = [route for route in routes if not route["path"].endswith(("entryFilters", "offloadPolicies"))]  # refused
     for route in (route for route in routes if route["method"] in ("POST", "PUT")):
         name = route["path"].removeprefix("{topic}/").replace("{subscription}", "s")
         shown = f"{path}/{name.replace('Quota', 'QuotaMap')}"

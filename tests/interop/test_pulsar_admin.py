@@ -15,11 +15,23 @@ from oxbowd import SMALL, Broker
 from toolchain import need
 
 GOLDEN = pulsar_admin.HERE / "golden" / "pulsar_admin.json"
-SERVED = ("clusters", "ns-isolation-policy", "brokers", "broker-stats", "tenants", "resourcegroups", "namespaces", "topics", "topicPolicies", "bookies", "resource-quotas", "schemas")
+SERVED = ("clusters", "ns-isolation-policy", "brokers", "broker-stats", "tenants", "namespaces", "topics", "topicPolicies", "bookies", "schemas")
 LATER = {
+    "resourcegroups": "see REFUSED", "resource-quotas": "see REFUSED",
     "transactions": "tests/cluster covers its routes", "functions": "none here", "functions-worker": "none here", "sources": "none here", "source": "none here",
     "sinks": "none here", "sink": "none here", "packages": "none here", "proxy-stats": "no proxy", "documents": "writes the tool's own pages",
     "persistent": "older names of topics", "non-persistent": "older names of topics", "properties": "an older name of tenants"}
+# Command lines for features that Oxbow lacks, with the alternative that the tool must print. oxbowctl has none of their verbs.
+REFUSED = {
+    "topics create-shadow-topic public/default/copy -s public/default/source": "subscribe to the source topic",
+    "topics set-shadow-topics public/default/source -t persistent://public/default/copy": "subscribe to the source topic",
+    "resourcegroups create g -mp 10": "set-publish-rate",
+    "namespaces set-resource-group public/default -rgn g": "set-publish-rate",
+    "resource-quotas set -mi 1 -mo 1 -bi 1 -bo 1 -mem 1": "loadBalancer settings",
+    "clusters update-peer-clusters standalone --peer-clusters west": "the service URL",
+    "clusters update-cluster-migration standalone --migrated --broker-url pulsar://localhost:1": "geo-replication",
+    "namespaces update-migration-state public/default --migrated": "geo-replication"}
+OF_REFUSED = re.compile("shadow|resource-group|peer-clusters|migration")
 # Verbs that no command line calls, or that oxbowctl has not, and why.
 NOT_CALLED = {
     "schemas extract": "it reads a class from a jar, then does what upload does",
@@ -53,12 +65,14 @@ def jars():
 def outcome(jars, tmp_path_factory):
     """What was said to the calls, and what the tool knows of itself; one JVM for it all."""
     with Broker(tmp_path_factory.mktemp("admin")) as broker:
-        broker.start(*SMALL, "brokerDeleteInactiveTopicsEnabled=false")
+        broker.start(*SMALL, "brokerDeleteInactiveTopicsEnabled=false").name_cold_storage()
         with pulsar_admin.Run(jars, broker.web_url, broker.url, "recorded") as run:
             said, described = list(run.all()), run.description()
+            run.ask(["topics", "create", "public/default/source"])
+            refusals = {line: run.ask(line.split()) for line in REFUSED}
         assert broker.stop() == 0
         assert broker.trouble() is None, broker.trouble()
-    return said, described
+    return said, described, refusals
 
 
 @pytest.fixture(scope="module")
@@ -112,6 +126,12 @@ def test_answers_are_those_of_pulsar(answers):
     assert not wrong, f"{len(wrong)} of {len(golden)} answers differ:\n" + "\n".join(wrong)
 
 
+@pytest.mark.parametrize("line", REFUSED)
+def test_a_refusal_shows_the_alternative(outcome, line):
+    answer = outcome[2][line]
+    assert answer["status"] and "Oxbow does not support" in answer["err"] and REFUSED[line] in answer["err"]
+
+
 # ---- nothing is left out
 
 
@@ -121,7 +141,7 @@ def test_every_noun_is_served_or_named(tool):
 
 def test_every_verb_is_called(tool):
     called = {" ".join(call.words[:2]) for call in pulsar_admin.calls()}
-    verbs = {f"{noun} {verb}" for noun in SERVED for verb, one in tool[noun].items() if not one["hidden"]}
+    verbs = {f"{noun} {verb}" for noun in SERVED for verb, one in tool[noun].items() if not one["hidden"] and not OF_REFUSED.search(verb)}
     assert verbs - called == set(NOT_CALLED)
 
 
@@ -132,7 +152,7 @@ def asked_row(rows, method, path):
 
 
 def test_every_route_is_driven(answers):
-    rows = [(row["method"], row["path"]) for name, group in restgen.groups().items() if name not in ("auth", "console", "bookie_clusters", "ownership", "balance", "peers", "kafka_groups", "kafka_access", "mirrors", "guest", "transactions", "metadata", "fast_writes", "produce") for row in group["routes"]]
+    rows = [(row["method"], row["path"]) for name, group in restgen.groups().items() if name not in ("auth", "console", "bookie_clusters", "ownership", "balance", "peers", "kafka_groups", "kafka_access", "mirrors", "guest", "transactions", "metadata", "fast_writes", "produce") for row in group["routes"] if row["state"] != "kept"]
     asked = {(method, asked_row(rows, method, path.partition("?")[0])) for _, answer, _ in answers for method, path, _, _ in answer[2]}
     assert {f"{method} {path}" for method, path in rows if (method, path) not in asked} == set(NOT_DRIVEN)
 
@@ -149,7 +169,7 @@ def ours():
 
 
 def test_oxbowctl_has_every_verb(tool, ours):
-    verbs = {f"{noun} {verb}" for noun in SERVED for verb, one in tool[noun].items() if not one["hidden"]}
+    verbs = {f"{noun} {verb}" for noun in SERVED for verb, one in tool[noun].items() if not one["hidden"] and not OF_REFUSED.search(verb)}
     assert {verb for verb in verbs if verb.partition(" ")[2] not in ours[verb.partition(" ")[0]]} == set(NOT_IN_CTL)
 
 

@@ -18,7 +18,8 @@ ROUTES = {  # those that set a policy, with their methods
     for group, spec in SPEC.items()
     for route in spec["routes"]
     if route["method"] in ("PUT", "POST")
-    and (route["state"] == "kept" or "polic" in group or "polic" in spec["about"] or group == "namespace_offload")
+    and route["state"] != "kept"
+    and ("polic" in group or "polic" in spec["about"] or group == "namespace_offload")
 }
 QUICK = (
     "backlogQuotaCheckIntervalInSeconds=1",
@@ -50,7 +51,6 @@ SHOWN_ELSEWHERE = [  # the routes, the test, and the word by which that test set
 ]
 
 OFFLOAD = {"managedLedgerOffloadDriver": "filesystem"}
-RESOURCES = {"msgRateIn": 1, "msgRateOut": 1, "bandwidthIn": 1, "bandwidthOut": 1, "memory": 1}
 ANSWERS = [  # the routes, a value, and the remedy in the warning or the status of the refusal
     ("backlogQuota", quota(limitSize=-1, limitTime=60), "one of the type message_age"),
     ("backlogQuota", quota(), "use -1 for no limit"),
@@ -66,20 +66,14 @@ ANSWERS = [  # the routes, a value, and the remedy in the warning or the status 
     ("persistence/bookieAffinity -", {"bookkeeperAffinityGroupPrimary": "g"}, "switch to BookKeeper"),
     ("antiAffinity -", "group", "use ZooKeeper"),
     ("subscriptionAuthMode -", "None", "authorizationEnabled is false, so set it"),
-    ("dispatcherPauseOnAckStatePersistent", True, "managedLedgerMaxUnackedRangesToPersist"),
-    ("offloadPolicies", OFFLOAD, "oxbowctl storage tier"),
-    ("offloadThreshold -", 1, "oxbowctl storage tier"),
-    ("offloadThresholdInSeconds -", 1, "oxbowctl storage tier"),
+    ("offloadPolicies", OFFLOAD, 412),
+    ("offloadThreshold -", 0, 412),
+    ("offloadThreshold -", -1, 204),
+    ("offloadThresholdInSeconds -", 1, 412),
     ("offloadDeletionLagMs -", 1, "oxbowctl storage tier"),
-    ("- shadowTopics", ["persistent://public/default/shadow"], "subscribe to the source topic"),
-    ("migration -", False, "change their service URL"),
-    ("/clusters/{cluster}/migrate?migrated=false", {"brokerServiceUrl": "pulsar://localhost:1"}, "service URL"),
-    ("/clusters/{cluster}/peers", [], "change their service URL"),
-    ("/resourcegroups/{group}", {"publishRateInMsgs": 1}, "set publishRate and dispatchRate"),
-    ("resourcegroup/{group} -", None, "set publishRate and dispatchRate"),
-    ("/resource-quotas", RESOURCES, "loadBalancer settings"),
-    ("/resource-quotas/{tenant}/{namespace}/{bundle}", RESOURCES, "loadBalancer settings"),
     ("entryFilters", {"entryFilterNames": "jms"}, 400),
+    ("- offloadPolicies?isGlobal=true", OFFLOAD, 501),
+    ("dispatcherPauseOnAckStatePersistent", True, 204),  # all acknowledgements are stored
     ("- replication", ["standalone", "elsewhere"], 412),
 ]
 
@@ -87,12 +81,7 @@ MEMBERS = [  # of the body that creates a namespace: a member, its value, and th
     ("replicatorDispatchRate", {"elsewhere": dispatch(1)}, "clusterName"),
     ("latency_stats_sample_rate", {"publish": 1}, "/metrics"),
     ("offload_threshold", 0, "oxbowctl storage tier"),
-    ("offload_threshold_in_seconds", 1, "oxbowctl storage tier"),
     ("offload_deletion_lag_ms", 1, "oxbowctl storage tier"),
-    ("offload_policies", OFFLOAD, "oxbowctl storage tier"),
-    ("resource_group_name", "group", "set publishRate and dispatchRate"),
-    ("migrated", True, "change their service URL"),
-    ("dispatcherPauseOnAckStatePersistentEnabled", True, "managedLedgerMaxUnackedRangesToPersist"),
     ("persistence", {"bookkeeperEnsemble": 3}, "switch to BookKeeper"),
     ("subscription_auth_mode", "Prefix", "authorizationEnabled"),
     ("auth_policies", {"namespace_auth": {"role": ["produce"]}}, "authorizationEnabled"),
@@ -103,6 +92,32 @@ MEMBERS = [  # of the body that creates a namespace: a member, its value, and th
     ("subscriptionDispatchRate", {"elsewhere": dispatch(1)}, "clusterName"),
     ("clusterSubscribeRate", {"elsewhere": {"subscribeThrottlingRatePerConsumer": 1}}, "clusterName"),
     ("publishMaxMessageRate", {"elsewhere": {"publishThrottlingRateInMsg": 1}}, "clusterName"),
+]
+REFUSED_MEMBERS = [  # likewise, with the remedy in the refusal
+    ("resource_group_name", "group", "set-publish-rate"),
+    ("migrated", True, "geo-replication"),
+    ("offload_threshold", 1, "oxbowctl storage tier"),
+    ("offload_threshold_in_seconds", 1, "oxbowctl storage tier"),
+    ("offload_policies", OFFLOAD, "oxbowctl storage tier"),
+]
+
+DEFAULT, SHADOW = "persistent/public/default", {"PULSAR.SHADOW_SOURCE": "persistent://public/default/used"}
+REFUSED = [  # requests for a feature that Oxbow lacks, and the feature's name
+    (f"PUT {DEFAULT}/used/shadowTopics", ["persistent://public/default/plain"], "shadow topics"),
+    (f"PUT {DEFAULT}/new", SHADOW, "shadow topics"),
+    (f"PUT {DEFAULT}/new/partitions", {"partitions": 2, "properties": SHADOW}, "shadow topics"),
+    (f"PUT {DEFAULT}/plain/properties", {"a": "b"} | SHADOW, "shadow topics"),
+    (f"PUT {DEFAULT}/used/properties", {"a": "b"} | SHADOW, "shadow topics"),
+    ("PUT resourcegroups/new", {"publishRateInMsgs": 1}, "resource groups"),
+    (f"POST {NAMESPACE}/resourcegroup/new", None, "resource groups"),
+    ("GET resource-quotas", None, "resource quotas"),
+    ("POST resource-quotas/public/default/0x00000000_0x40000000", {"msgRateIn": 1}, "resource quotas"),
+    ("POST clusters/standalone/peers", ["west"], "peer clusters"),
+    ("PUT clusters/new", {"peerClusterNames": ["standalone"]}, "peer clusters"),
+    ("POST clusters/standalone", {"peerClusterNames": ["west"]}, "peer clusters"),
+    ("POST clusters/standalone/migrate?migrated=true", {"serviceUrl": "http://localhost:1"}, "migrating"),
+    ("POST clusters/standalone", {"serviceUrl": "http://localhost:1", "migrated": True}, "migrating"),
+    (f"POST {NAMESPACE}/migration", True, "migrating"),
 ]
 # fmt: on
 # These choose clusters and bundles or hold the user's text. They are not policies for topics.
@@ -120,9 +135,7 @@ def routes_of(text):
 
 
 def path_of(route, topic):
-    if route.startswith("resource-quotas/"):
-        return "resource-quotas/public/default/0x00000000_0x40000000"
-    return route.format(namespace=NAMESPACE, topic=topic, subscription="s", cluster="standalone", group="group")
+    return route.format(namespace=NAMESPACE, topic=topic, subscription="s", cluster="standalone")
 
 
 def ask(broker, route, topic, value):
@@ -151,8 +164,7 @@ def oxbow(tmp_path_factory):
     """Kafka clients use this broker."""
     with checked_broker(tmp_path_factory.mktemp("broker")) as broker:
         broker.start(*SMALL, *QUICK)
-        broker.must("PUT", "resourcegroups/group", "{}")
-        Topic(broker, "shadow", "kafka").close()
+        Topic(broker, "used", "kafka").close()
         yield broker
 
 
@@ -174,7 +186,7 @@ def test_every_policy_has_a_row():
 def test_every_member_of_a_new_namespace_has_a_row_or_a_route():
     table = (named_tests.TOP / "src/admin/namespace/namespace_policies.c").read_text()
     others = {member for member in SPEC["namespaces"]["bodies"]["policies"] if f'"{member}"' not in table}
-    assert others <= OTHER_MEMBERS | {row[0] for row in MEMBERS}
+    assert others <= OTHER_MEMBERS | {row[0] for row in MEMBERS + REFUSED_MEMBERS}
 
 
 @pytest.mark.parametrize("routes, test, word", SHOWN_ELSEWHERE)
@@ -217,6 +229,34 @@ def test_a_member_of_a_new_namespace_without_effect_names_the_remedy(oxbow, topi
     assert remedy in warning(oxbow.rest("PUT", f"namespaces/public/{topic}", json.dumps({member: value})))
 
 
+@pytest.mark.parametrize("member, value, remedy", REFUSED_MEMBERS)
+def test_a_member_of_a_new_namespace_that_would_mislead_is_refused(oxbow, topic, member, value, remedy):
+    answer = oxbow.rest("PUT", f"namespaces/public/{topic}", json.dumps({member: value}))
+    assert answer.status == 501 and remedy in answer.reason()
+    assert oxbow.rest("GET", f"namespaces/public/{topic}").status == 404
+
+
+@pytest.mark.parametrize("call, body, feature", REFUSED)
+def test_a_feature_that_oxbow_lacks_is_refused_and_changes_nothing(oxbow, call, body, feature):
+    oxbow.rest("PUT", f"{DEFAULT}/plain/subscription/s")
+    shown = [NAMESPACE, "resourcegroups", *(f"clusters/{path}" for path in ("new", "standalone", "standalone/migrate"))]
+    shown += [
+        f"{DEFAULT}/{path}" for path in ("new/partitions", "plain/properties", "used/properties", "used/shadowTopics")
+    ]
+    before = [oxbow.rest("GET", path).text for path in shown]
+    answer = oxbow.rest(*call.split(), json.dumps(body))
+    assert answer.status == 501 and f"Oxbow does not support {feature}" in answer.reason()
+    assert [oxbow.rest("GET", path).text for path in shown] == before
+
+
+def test_a_pause_for_acknowledgements_is_refused_if_they_are_limited(oxbow):
+    name = "dispatcherPauseOnAckStatePersistent"
+    with changed(oxbow, {"managedLedgerMaxUnackedRangesToPersist": 10000}):
+        answers = [oxbow.rest("POST", f"{path}/{name}") for path in (NAMESPACE, f"{DEFAULT}/used")]
+        answers.append(oxbow.rest("PUT", "namespaces/public/paused", json.dumps({f"{name}Enabled": True})))
+    assert all(answer.status == 501 and "remove that setting" in answer.reason() for answer in answers)
+
+
 def test_a_copy_of_the_default_policies_gets_no_warning(oxbow):
     assert (
         warning(oxbow.rest("PUT", "namespaces/public/copy", oxbow.must("GET", "namespaces/pulsar/system").text)) == ""
@@ -256,7 +296,7 @@ def test_retention_that_keeps_inactive_topics_is_named(oxbow, topic, minutes, sa
 
 def test_a_system_topic_says_why_it_has_no_policies(oxbow):
     path = "persistent/public/default/__change_events"
-    oxbow.must("POST", "persistent/public/default/shadow/maxProducers", "5")  # creates it
+    oxbow.must("POST", "persistent/public/default/used/maxProducers", "5")  # creates it
     answer = oxbow.rest("POST", f"{path}/maxProducers", "1")
     assert answer.status == 405 and "is a system topic" in answer.reason()
 

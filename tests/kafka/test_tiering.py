@@ -33,7 +33,7 @@ def test_each_way_to_ask_moves_data_and_untier_brings_it_back(new_broker, tmp_pa
     logs = {name: Log(broker, name).create(configs={"local.retention.ms": 0}).write(range(20)) for name in names}
     tiered = {"remote.storage.enable": "true", "local.retention.ms": "0"}
     logs["kafka"].configure(tiered, Error.INVALID_CONFIG)
-    assert "storage tier" in ctl("namespaces set-offload-threshold public/default --size 0")
+    assert "storage tier" in ctl("namespaces set-offload-threshold public/default --size 0", status=1)
     ctl(f"storage register cloud --uri embedded:{tmp_path}/cloud")
     ctl("storage tier cloud --all --keep 0")
     for name in ("stale", "command"):  # this closes their ledgers
@@ -96,10 +96,26 @@ def test_configs_can_change_after_untier_and_are_shown_without_effect(new_broker
     log.configure(tiered, Error.INVALID_CONFIG)
 
 
-def test_removing_the_policies_through_a_partition_removes_the_thresholds(new_broker, tmp_path):
+def test_offload_policies_that_have_lost_their_cold_storage_can_be_written_back(new_broker):
     broker = new_broker.start(*SMALL)
-    broker.ctl("storage", "register", "cloud", "--uri", f"embedded:{tmp_path}/cloud")
-    broker.ctl("storage", "tier", "cloud", "--all")
+    broker.name_cold_storage()
+    Log(broker, "orders").create()
+    policy = {"managedLedgerOffloadDriver": "filesystem", "managedLedgerOffloadThresholdInBytes": 5}
+    paths = [f"{place}/offloadPolicies" for place in ("namespaces/public/default", topic_path("orders"))]
+    for path in paths:
+        broker.must("POST", path, json.dumps(policy))
+    broker.ctl("storage", "untier", "--all")
+    broker.must("PUT", "namespaces/public/default/offloadThreshold", "5")
+    for path in paths:
+        broker.must("POST", path, broker.must("GET", path).text)
+        answer = broker.rest("POST", path, json.dumps(policy | {"managedLedgerOffloadThresholdInBytes": 6}))
+        assert answer.status == 412 and "oxbowctl storage tier" in answer.reason()
+        assert broker.must("GET", path).json().items() >= policy.items()
+
+
+def test_removing_the_policies_through_a_partition_removes_the_thresholds(new_broker):
+    broker = new_broker.start(*SMALL)
+    broker.name_cold_storage()
     Log(broker, "orders").create()
     policy = {"managedLedgerOffloadDriver": "aws-s3", "managedLedgerOffloadThresholdInSeconds": 0}
     broker.must("POST", f"{topic_path('orders')}/offloadPolicies", json.dumps(policy))

@@ -179,6 +179,11 @@ class Broker:
             error.add_note(f"The end of the broker's log:\n{self.log()[-3000:]}")
             raise
 
+    def name_cold_storage(self):
+        """Registers the storage "cold" for all topics, without limits. Offload policies need such a rule."""
+        self.ctl("storage", "register", "cold", "--uri", f"embedded:{self.folder}/cold")
+        self.ctl("storage", "tier", "cold", "--all")
+
     def attention(self, *options):
         """What `oxbowctl status` says needs attention, except low disk space, which depends on the machine."""
         rows = json.loads(self.ctl(*options, "status", "-o", "json").stdout)["attention"]

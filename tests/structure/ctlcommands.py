@@ -14,7 +14,7 @@ import ctlpages
 import restgen
 
 NO_VERB = "pulsar-admin has no verb either: programs ask for it"
-# Routes without a verb: a pattern of "METHOD path", and why.
+# Routes without a verb, besides those that only clean up: a pattern of "METHOD path", and why.
 EXCEPTIONS = {
     r"GET /metrics": "for Prometheus, not for people",
     r"GET /(console.*)?": "the web console's files",
@@ -51,7 +51,8 @@ def wrong_routes(found):
     for name, group in restgen.groups().items():
         for row in group["routes"]:
             route = f"{row['method']} {restgen.whole(row['path'])}"
-            if route not in asked and not any(re.fullmatch(pattern, route) for pattern in EXCEPTIONS):
+            excepted = row["state"] == "kept" or any(re.fullmatch(pattern, route) for pattern in EXCEPTIONS)
+            if route not in asked and not excepted:
                 yield f"spec/rest/{name}.json: {row['method']} {row['path']}: no verb of spec/commands asks for it"
 
 

@@ -47,7 +47,7 @@ def check_row(row, used):
     if not row.get("holds"):
         yield f"{path} does not say what it holds"
     outermost = min((other["path"] for other in ROWS if is_in(path, other["path"])), key=len)
-    if not any(is_in(file, row["owner"]) and is_in(found, outermost) for file, _, found in used):
+    if "owner" in row and not any(is_in(file, row["owner"]) and is_in(found, outermost) for file, _, found in used):
         yield f"{path} does not occur in its owner, src/{row['owner']}"
 
 

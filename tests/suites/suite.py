@@ -406,6 +406,8 @@ def brokers(suite, tests, plan, build):
         with suite.broker(build) as broker:
             for namespace in plan.get("namespaces", []):
                 broker.must("PUT", f"namespaces/{namespace}")
+            if plan.get("cold_storage"):
+                broker.name_cold_storage()
             yield broker, others
     trusting = [name for name in secured if reason_of(name, plan.get("anonymous_superuser", {}))]
     strict = [name for name in secured if name not in trusting]

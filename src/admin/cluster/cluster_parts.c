@@ -1,9 +1,11 @@
-// cluster_parts.c - /admin/v2/clusters/{cluster}/...: peers, migration, failure domains. They are kept for brokers that replicate and place; nothing here follows them.
+// cluster_parts.c - /admin/v2/clusters/{cluster}/...: failure domains. Peers and a migration can only be shown and removed.
 #include <string.h>
 
+#include "admin/cluster/cluster_parts.h"
 #include "admin/rest/node.h"
 #include "admin/rest/nodes.h"
 #include "gen/rest_routes.h"
+#include "gen/unsupported_routes.h"
 
 #define CLUSTER_AT 3
 #define DOMAIN_AT 5
@@ -11,6 +13,16 @@
 static char *cluster_node(const struct admin_request *r, const char *below)
 {
     return ox_asprintf("/admin/clusters/%s%s", r->segments[CLUSTER_AT], below);
+}
+
+// The first text of a list that is (or is not) in a set; NULL: none.
+static const char *first_of(const json_t *list, const json_t *set, bool is_in)
+{
+    OX_JSON_EACH(list, value) {
+        if ((json_object_get(set, json_string_value(value)) != NULL) == is_in)
+            return json_string_value(value);
+    }
+    return NULL;
 }
 
 // ---- peers
@@ -30,53 +42,34 @@ static void peers_get(struct admin_request *r)
         admin_node_read(r, cluster_node(r, ""), "Cluster", peers_read);
 }
 
+bool admin_peers_fit(struct admin_request *r, const json_t *peers, const json_t *stored_cluster)
+{
+    if (peers && !json_is_null(peers) && !admin_texts_only(peers)) {
+        admin_fail(r, HTTP_BAD_REQUEST, "the peers must be a list of cluster names");
+        return false;
+    }
+    json_auto_t *stored = admin_text_set(json_object_get(stored_cluster, "peerClusterNames"));
+    const char *added = first_of(peers, stored, false);
+    if (added)
+        admin_fail(r, HTTP_NOT_IMPLEMENTED, ADMIN_LACKS_PEER_CLUSTERS);
+    return !added;
+}
+
 static bool peers_change(struct admin_node *n)
 {
-    return json_object_set_new(n->value, "peerClusterNames", admin_texts_once(n->request->json)) == 0;
-}
-
-// The first text of a list that is (or is not) in a set; NULL: none.
-static const char *first_of(const json_t *list, const json_t *set, bool is_in)
-{
-    OX_JSON_EACH(list, value) {
-        if ((json_object_get(set, json_string_value(value)) != NULL) == is_in)
-            return json_string_value(value);
-    }
-    return NULL;
-}
-
-static void peers_known(struct admin_nodes *n)
-{
-    struct admin_request *r = n->request;
-    for (size_t i = 0; i < n->count; i++)
-        json_object_set_new(n->result, n->names[i], json_true());
-    const char *unknown = first_of(r->json, n->result, false);
-    if (unknown)
-        admin_fail(r, HTTP_PRECONDITION_FAILED, "Peer cluster %s does not exist", unknown);
-    else
-        admin_node_change(r, cluster_node(r, ""), "Cluster", peers_change, NULL);
-}
-
-// The body as a list of other clusters; no body: of none. False: answered.
-static bool peers_body(struct admin_request *r)
-{
-    json_t *body;
-    if (!admin_body(r, &body))
-        return false;
-    if (body && !json_is_null(body) && !admin_texts_only(body))
-        admin_fail(r, HTTP_BAD_REQUEST, "the body must be a list of cluster names");
-    else if (ox_json_index(body, r->segments[CLUSTER_AT]) >= 0)
-        admin_fail(r, HTTP_PRECONDITION_FAILED, "%s itself can't be part of peer-list", r->segments[CLUSTER_AT]);
-    return !r->answered;
+    const json_t *peers = n->request->json;
+    return admin_peers_fit(n->request, peers, n->value) &&
+           json_object_set_new(n->value, "peerClusterNames", admin_texts_once(peers)) == 0;
 }
 
 static void peers_set(struct admin_request *r)
 {
-    if (admin_node_name(r, CLUSTER_AT, "Cluster") && peers_body(r))
-        admin_nodes_read(r, ox_strdup("/admin/clusters"), 1, NULL, peers_known);
+    json_t *body;
+    if (admin_node_name(r, CLUSTER_AT, "Cluster") && admin_body(r, &body))
+        admin_node_change(r, cluster_node(r, ""), "Cluster", peers_change, NULL);
 }
 
-// ---- migration: where the clients of a cluster that has moved are sent
+// ---- migration: a stored flag makes the broker refuse topics, so it must be possible to clear it
 
 static const char *const url_members[] = {"serviceUrl", "serviceUrlTls", "brokerServiceUrl", "brokerServiceUrlTls"};
 
@@ -99,15 +92,12 @@ static void migration_get(struct admin_request *r)
 
 static bool migration_change(struct admin_node *n)
 {
-    json_t *url = json_object();
-    for (size_t i = 0; i < OX_COUNT(url_members); i++) {
-        json_t *value = json_object_get(n->request->json, url_members[i]);
-        if (json_is_string(value))
-            json_object_set(url, url_members[i], value);
+    bool migrated = admin_query_true(n->request, "migrated");
+    if (migrated && !ox_json_true(n->value, "migrated")) {
+        admin_fail(n->request, HTTP_NOT_IMPLEMENTED, ADMIN_LACKS_MIGRATION);
+        return false;
     }
-    json_object_set_new(n->value, "migrated", json_boolean(admin_query_true(n->request, "migrated")));
-    json_object_set_new(n->value, "migratedClusterUrl", url);
-    return true;
+    return json_object_set_new(n->value, "migrated", json_boolean(migrated)) == 0;
 }
 
 static void migration_checked(struct admin_request *r)
@@ -117,17 +107,6 @@ static void migration_checked(struct admin_request *r)
 
 static void migration_set(struct admin_request *r)
 {
-    json_t *body = admin_body_object(
-        r, "the body must be an object: \"serviceUrl\" and \"brokerServiceUrl\" of the cluster that clients move to");
-    if (!body)
-        return;
-    for (size_t i = 0; i < OX_COUNT(url_members); i++) {
-        json_t *value = json_object_get(body, url_members[i]);
-        if (value && !json_is_null(value) && !json_is_string(value)) {
-            admin_fail(r, HTTP_BAD_REQUEST, "\"%s\" must be a string that contains a URL", url_members[i]);
-            return;
-        }
-    }
     admin_cluster_check(r, CLUSTER_AT, HTTP_NOT_FOUND, migration_checked);
 }
 

@@ -1,6 +1,7 @@
 // clusters.c - /admin/v2/clusters: which clusters this instance knows.
 #include <string.h>
 
+#include "admin/cluster/cluster_parts.h"
 #include "admin/rest/node.h"
 #include "admin/rest/nodes.h"
 #include "admin/rest/op.h"
@@ -8,6 +9,7 @@
 #include "base/log/printable.h"
 #include "base/text.h"
 #include "gen/rest_routes.h"
+#include "gen/unsupported_routes.h"
 #include "metastore/settle.h"
 #include "replication/replication.h"
 
@@ -135,10 +137,20 @@ static void cluster_defaults(json_t *body)
     }
 }
 
+// False if it has refused new peers, or a new migration, which a record had before Pulsar 3.2. `stored` may be NULL.
+static bool cluster_is_supported(struct admin_request *r, const json_t *stored)
+{
+    if (ox_json_true(r->json, "migrated") && !ox_json_true(stored, "migrated")) {
+        admin_fail(r, HTTP_NOT_IMPLEMENTED, ADMIN_LACKS_MIGRATION);
+        return false;
+    }
+    return admin_peers_fit(r, json_object_get(r->json, "peerClusterNames"), stored);
+}
+
 static void cluster_create(struct admin_request *r)
 {
     json_t *body;
-    if (!cluster_named(r) || !cluster_body(r, &body))
+    if (!cluster_named(r) || !cluster_body(r, &body) || !cluster_is_supported(r, NULL))
         return;
     cluster_defaults(body);
     admin_node_create(r, cluster_path(r), body, cluster_put);
@@ -147,6 +159,8 @@ static void cluster_create(struct admin_request *r)
 static bool cluster_change(struct admin_node *n)
 {
     json_t *body = n->request->json;
+    if (!cluster_is_supported(n->request, n->value))
+        return false;
     cluster_defaults(body);
     json_object_clear(n->value);
     json_object_update(n->value, body);

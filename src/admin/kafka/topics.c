@@ -285,7 +285,8 @@ static bool create_read_body(struct topic_job *job)
     else if (ox_kafka_name_is_internal(job->name))
         admin_fail(job->r, HTTP_BAD_REQUEST, "%s is an internal topic, which the broker manages", job->name);
     else if (!create_read_configs(&job->create.configs, configs, &why) ||
-             !ox_kafka_configs_check(&job->create.configs, ox_kafka_topic_has_cold_storage(job->server, job->name), &why))
+             !ox_kafka_configs_check(&job->create.configs, &(struct ox_kv){0},
+                                     ox_kafka_topic_has_cold_storage(job->server, job->name), &why))
         admin_fail(job->r, HTTP_BAD_REQUEST, "%s", ox_str_get(&why));
     job->create.partitions = (int32_t)count;
     job->create.replication_factor = (int32_t)factor;

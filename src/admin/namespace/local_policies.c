@@ -5,6 +5,7 @@
 #include "admin/rest/nodes.h"
 #include "admin/rest/policy.h"
 #include "gen/rest_routes.h"
+#include "gen/unsupported_routes.h"
 
 // Of .../namespaces/{cluster}/antiAffinity/{group}, which tools ask for below /admin, and below /admin/v2.
 #define GROUP_BACK 1
@@ -165,7 +166,7 @@ static void affinity_set(struct admin_request *r)
         admin_namespace_read(r, local_write);
 }
 
-// ---- whether the namespace's clients are to go to another cluster: in both nodes, as brokers look into one and tools into the other
+// ---- migration: a stored flag makes the broker refuse topics, so it can be cleared. Pulsar keeps it in both nodes.
 
 static bool migration_change(struct admin_node *n)
 {
@@ -180,7 +181,11 @@ static void migration_local_changed(struct admin_node *n)
 static void migration_write(struct admin_node *n)
 {
     struct admin_request *r = n->request;
-    admin_node_change_or(r, admin_local_path(r->ns), admin_local_initial(n->value), migration_change, migration_local_changed);
+    if (json_is_true(r->json) && !ox_json_true(n->value, "migrated"))
+        admin_fail(r, HTTP_NOT_IMPLEMENTED, ADMIN_LACKS_MIGRATION);
+    else
+        admin_node_change_or(r, admin_local_path(r->ns), admin_local_initial(n->value), migration_change,
+                             migration_local_changed);
 }
 
 static void migration_set(struct admin_request *r)

@@ -4,6 +4,7 @@
 
 #include "admin/namespace/namespace.h"
 #include "admin/rest/policy.h"
+#include "admin/rest/policy_effect.h"
 #include "admin/rest/tier.h"
 #include "gen/rest_routes.h"
 
@@ -68,12 +69,17 @@ static void offload_edit(struct admin_request *r, bool (*change)(struct admin_no
 
 // ---- numbers
 
+// Borrowed from a namespace's policies, or NULL.
+static json_t *number_find(const struct offload_number *p, const json_t *policies)
+{
+    json_t *value = json_object_get(json_object_get(policies, offload), p->member);
+    return value ? value : json_object_get(policies, p->old);
+}
+
 static void number_read(struct admin_node *n)
 {
     const struct offload_number *p = number_of(n->request);
-    json_t *value = json_object_get(json_object_get(n->value, offload), p->member);
-    if (!value)
-        value = json_object_get(n->value, p->old);
+    json_t *value = number_find(p, n->value);
     if (json_is_integer(value))
         admin_json(n->request, HTTP_OK, json_incref(value));
     else
@@ -89,14 +95,17 @@ static bool number_change(struct admin_node *n)
 {
     const struct offload_number *p = number_of(n->request);
     json_t *policies = json_object_get(n->value, offload);
-    json_t *value = policy_read(n->request, &policy_any_number, p->path, n->request->json);
+    json_auto_t *value = policy_read(n->request, &policy_any_number, p->path, n->request->json);
     if (!value)
+        return false;
+    json_auto_t *wanted = json_pack("{s:O}", p->member, value);
+    if (!json_equal(value, number_find(p, n->value)) && !admin_offload_fits(n->request, n->request->ns, wanted, NULL))
         return false;
     if (!json_is_object(policies)) {
         policies = policy_offload_defaults();
         json_object_set_new(n->value, offload, policies);
     }
-    json_object_set_new(policies, p->member, value);
+    json_object_set(policies, p->member, value);
     return true;
 }
 
@@ -157,7 +166,9 @@ static bool bucket_named(struct admin_request *r, const json_t *value)
 static bool offload_change(struct admin_node *n)
 {
     json_auto_t *value = policy_read(n->request, &policy_offload, "offloadPolicies", n->request->json);
-    return value && bucket_named(n->request, value) && json_object_set(n->value, offload, value) == 0;
+    return value && bucket_named(n->request, value) &&
+           admin_offload_fits(n->request, n->request->ns, value, json_object_get(n->value, offload)) &&
+           json_object_set(n->value, offload, value) == 0;
 }
 
 static void offload_set(struct admin_request *r)

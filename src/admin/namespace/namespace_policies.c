@@ -27,7 +27,7 @@ struct ns_policy {
     enum ns_layout layout;
     const char *fallback; // JSON of an answer where nothing is set; NULL: an empty answer, "": that with 204
     const char *also;     // another member that older readers look at; NULL: none
-    bool bodiless;        // setting it turns it on
+    bool bodiless;        // setting it turns it on: only the dispatcher's pause
 };
 
 static const struct ns_policy ns_policies[] = {
@@ -307,6 +307,8 @@ static void ns_policy_set(struct admin_request *r)
 {
     json_t *body;
     const struct ns_policy *p = ns_policy_for(r, r->route->method);
+    if (p && p->bodiless && !admin_pause_fits(r))
+        return;
     if (p && p->bodiless)
         r->json = json_true();
     if (p && admin_body(r, &body))

@@ -10,6 +10,7 @@
 #include "base/text.h"
 #include "broker/catalog/namespace_admin.h"
 #include "gen/rest_routes.h"
+#include "gen/unsupported_routes.h"
 
 #define NAME_AT 6 // the segment behind a word like "property"
 
@@ -169,6 +170,29 @@ static bool ns_bundles_fit(struct admin_request *r, json_t *bundles)
     return !r->answered;
 }
 
+// Pulsar's Go client sends an offload threshold of 0 if the caller has set none.
+static bool ns_asks_for_offload(const json_t *body)
+{
+    return ox_json_int(body, "offload_threshold") > 0 || ox_json_int(body, "offload_threshold_in_seconds") > 0 ||
+           json_object_size(json_object_get(body, "offload_policies")) > 0;
+}
+
+// False if it has refused a member that would have no effect.
+static bool ns_create_is_supported(struct admin_request *r, const json_t *body)
+{
+    if (*ox_json_text_or(body, "resource_group_name", ""))
+        admin_fail(r, HTTP_NOT_IMPLEMENTED, ADMIN_LACKS_RESOURCE_GROUPS);
+    else if (ox_json_true(body, "migrated"))
+        admin_fail(r, HTTP_NOT_IMPLEMENTED, ADMIN_LACKS_MIGRATION);
+    else if (ns_asks_for_offload(body))
+        admin_fail(r, HTTP_NOT_IMPLEMENTED,
+                   "Oxbow does not support offload policies in a new namespace: create it without them, and use "
+                   "`oxbowctl storage tier`");
+    else
+        return !ox_json_true(body, "dispatcherPauseOnAckStatePersistentEnabled") || admin_pause_fits(r);
+    return false;
+}
+
 // False: answered. A list of no clusters says nothing.
 static bool ns_create_body(struct admin_request *r, json_t **ret)
 {
@@ -182,7 +206,7 @@ static bool ns_create_body(struct admin_request *r, json_t **ret)
         return false;
     if (json_array_size(json_object_get(*ret, "replication_clusters")) == 0)
         json_object_del(*ret, "replication_clusters");
-    return !json_is_object(*ret) || admin_policies_fit(r, *ret);
+    return !json_is_object(*ret) || (admin_policies_fit(r, *ret) && ns_create_is_supported(r, *ret));
 }
 
 // Pulsar's clients send every member, with one of these values where nothing was chosen.
@@ -195,12 +219,11 @@ static bool ns_member_is_set(const json_t *value)
 // The members get the same warnings as the routes that set them.
 static void ns_create_warn(struct admin_request *r, const json_t *body)
 {
-    static const char stored_only[] = "latency_stats_sample_rate offload_threshold offload_threshold_in_seconds "
-                                      "offload_deletion_lag_ms offload_policies resource_group_name migrated "
-                                      "dispatcherPauseOnAckStatePersistentEnabled";
+    if (ns_member_is_set(json_object_get(body, "latency_stats_sample_rate")))
+        admin_warn(r, "latency_stats_sample_rate has no effect: read the latencies from /metrics instead");
     OX_JSON_MEMBERS(body, name, value)
-        if (ox_words_have(stored_only, " ", name, strlen(name)) && ns_member_is_set(value))
-            admin_warn_stored_only(r, name, name);
+        if (ox_starts_with(name, "offload_") && ns_member_is_set(value))
+            admin_warn(r, "the offload members of a new namespace have no effect: use oxbowctl storage tier");
     if (ns_member_is_set(json_object_get(body, "persistence")))
         admin_warn_if_no_bookies(r);
     bool restricts = ox_json_text_is(body, "subscription_auth_mode", "Prefix");

@@ -1,20 +1,11 @@
-// resource_groups.c - /admin/v2/resourcegroups, and which of them a namespace is in. Kept: nothing here is limited by group.
+// resource_groups.c - shows and removes stored resource groups. Oxbow enforces none, so it creates none.
 #include <string.h>
 
 #include "admin/namespace/namespace.h"
 #include "admin/rest/nodes.h"
-#include "admin/rest/policy.h"
 #include "gen/rest_routes.h"
 
 #define GROUP_AT 3
-#define NS_GROUP_AT 6
-
-static const struct policy_field group_fields[] = {{"publishRateInMsgs", FIELD_NUMBER, 0, true, NULL},
-                                                   {"publishRateInBytes", FIELD_LONG, 0, true, NULL},
-                                                   {"dispatchRateInMsgs", FIELD_NUMBER, 0, true, NULL},
-                                                   {"dispatchRateInBytes", FIELD_LONG, 0, true, NULL},
-                                                   {0}};
-static const struct policy_shape group_shape = {.kind = POLICY_OBJECT, .fields = group_fields};
 
 static char *group_node(const char *name)
 {
@@ -30,22 +21,6 @@ static void group_get(struct admin_request *r)
 {
     if (admin_node_name(r, GROUP_AT, "ResourceGroup"))
         admin_node_read(r, group_node(r->segments[GROUP_AT]), "ResourceGroup", admin_node_show);
-}
-
-// Members that are not given stay as they are; in a new group they are -1: without limit.
-static bool group_change(struct admin_node *n)
-{
-    return policy_merge(n->request, &group_shape, "resource group", n->value);
-}
-
-static void group_set(struct admin_request *r)
-{
-    json_t *body;
-    if (admin_node_name(r, GROUP_AT, "ResourceGroup") && admin_body(r, &body))
-        admin_node_change_or(r, group_node(r->segments[GROUP_AT]),
-                             json_pack("{s:i, s:i, s:i, s:i}", "publishRateInMsgs", -1, "publishRateInBytes", -1,
-                                       "dispatchRateInMsgs", -1, "dispatchRateInBytes", -1),
-                             group_change, NULL);
 }
 
 // ---- deleting: not while a namespace is in it
@@ -82,26 +57,6 @@ static void ns_group_read(struct admin_node *n)
 static void ns_group_get(struct admin_request *r)
 {
     admin_namespace_read(r, ns_group_read);
-}
-
-static bool ns_group_change(struct admin_node *n)
-{
-    return json_object_set_new(n->value, "resource_group_name", json_string(n->request->segments[NS_GROUP_AT])) == 0;
-}
-
-static void ns_group_known(struct admin_node *n)
-{
-    struct admin_request *r = n->request;
-    if (n->version == OX_META_ABSENT)
-        admin_fail(r, HTTP_PRECONDITION_FAILED, "ResourceGroup does not exist: %s", r->segments[NS_GROUP_AT]);
-    else
-        admin_namespace_change(r, ns_group_change);
-}
-
-static void ns_group_set(struct admin_request *r)
-{
-    if (admin_node_name(r, NS_GROUP_AT, "ResourceGroup"))
-        admin_node_read_or(r, group_node(r->segments[NS_GROUP_AT]), json_object(), ns_group_known);
 }
 
 static bool ns_group_drop(struct admin_node *n)

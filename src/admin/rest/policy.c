@@ -330,9 +330,3 @@ json_t *policy_read(struct admin_request *r, const struct policy_shape *shape, c
     bool fits = object_members_check(r, shape, value) && object_read(r, shape, name, value, object);
     return fits ? json_incref(object) : NULL;
 }
-
-bool policy_merge(struct admin_request *r, const struct policy_shape *shape, const char *name, json_t *to)
-{
-    json_auto_t *value = policy_read(r, shape, name, r->json);
-    return value && json_object_update(to, value) == 0;
-}

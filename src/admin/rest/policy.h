@@ -34,8 +34,6 @@ struct policy_shape {
 
 // The body as the value to be kept (a new reference). NULL: it does not fit, and that is answered: 400, or 412 for a number that is too small.
 json_t *policy_read(struct admin_request *r, const struct policy_shape *shape, const char *name, const json_t *body);
-// Like policy_read for the request's body, which is an object: its members are set in `to`. False: answered.
-bool policy_merge(struct admin_request *r, const struct policy_shape *shape, const char *name, json_t *to) OX_CHECKED;
 
 // The shapes that namespaces and topics share.
 extern const struct policy_shape policy_flag, policy_count, policy_bytes, policy_expiration, policy_dispatch_rate,

@@ -9,6 +9,7 @@
 #include "kafka/log/rules/ignored.h"
 #include "kafka/topics/catalog.h"
 #include "mledger/observer.h"
+#include "move/storage/tier.h"
 
 // Values that ask for nothing, so that whatever they ask for afterwards comes from the request.
 static const struct ox_policies nothing = {.quota_bytes = -1, .quota_s = -1, .auto_subscription = true};
@@ -53,6 +54,43 @@ void admin_warn_about_setting(struct admin_request *r, const char *name)
 }
 
 // ---- what namespaces and topics share
+
+static bool offload_is_asked_for(const json_t *wanted, const json_t *stored)
+{
+    static const char *const members[] = {"managedLedgerOffloadDriver", "managedLedgerOffloadThresholdInBytes",
+                                          "managedLedgerOffloadThresholdInSeconds"};
+    for (size_t i = 0; i < OX_COUNT(members); i++) {
+        const json_t *value = json_object_get(wanted, members[i]);
+        bool is_set = json_string_length(value) > 0 || ox_json_int_or(wanted, members[i], -1) >= 0;
+        if (is_set && !json_equal(value, json_object_get(stored, members[i])))
+            return true;
+    }
+    return false;
+}
+
+bool admin_offload_fits(struct admin_request *r, const char *key, const json_t *wanted, const json_t *stored)
+{
+    const struct ox_storage *storage = r->admin->storage;
+    if (!storage || r->admin->shard->owners.guest || ox_storage_offload_get(storage, key).storage ||
+        !offload_is_asked_for(wanted, stored))
+        return true;
+    admin_fail(r, HTTP_PRECONDITION_FAILED,
+               "%s has no cold storage, so nothing would be offloaded: name one with `oxbowctl storage tier` first", key);
+    return false;
+}
+
+bool admin_pause_fits(struct admin_request *r)
+{
+    uint32_t ranges_max = r->admin->shard->mledgers->settings.ranges_persisted_max;
+    if (ranges_max >= INT32_MAX)
+        return true;
+    admin_fail(
+        r, HTTP_NOT_IMPLEMENTED,
+        "Oxbow does not pause dispatch at managedLedgerMaxUnackedRangesToPersist=%u: remove that setting, so that "
+        "all acknowledgements are stored",
+        ranges_max);
+    return false;
+}
 
 static void warn_about_quotas(struct admin_request *r, const json_t *quotas, const struct ox_policies *p)
 {

@@ -1,4 +1,4 @@
-// policy_effect.h - warnings about policies that are accepted, but that will not do all that they say.
+// policy_effect.h - warnings about, and refusals of, policies that will not do all that they say.
 #ifndef ADMIN_REST_POLICY_EFFECT_H
 #define ADMIN_REST_POLICY_EFFECT_H
 
@@ -22,5 +22,13 @@ void admin_warn_about_namespace_backlog(struct admin_request *r, const json_t *p
 void admin_warn_about_setting(struct admin_request *r, const char *name);
 // Adds the warning of each ignored policy whose bit is set.
 void admin_warn_about_kafka(struct admin_request *r, uint32_t ignored);
+
+// False, with the answer 412, if the offload policies `wanted` ask for a driver or a threshold that `stored` lacks, and
+// no tier rule names a cold storage for `key`. That is a namespace, or the name of a topic's log. Both policies are
+// borrowed, and `stored` may be NULL. A guest accepts them, because Pulsar acts on them.
+bool admin_offload_fits(struct admin_request *r, const char *key, const json_t *wanted, const json_t *stored) OX_CHECKED;
+// True if dispatcherPauseOnAckStatePersistent holds without a pause, because the broker stores all acknowledgements.
+// Otherwise it answers 501.
+bool admin_pause_fits(struct admin_request *r) OX_CHECKED;
 
 #endif

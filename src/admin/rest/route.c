@@ -7,6 +7,7 @@
 #include "admin/rest/scope.h"
 #include "admin/rest/warning.h"
 #include "base/text.h"
+#include "gen/unsupported_routes.h"
 
 // Where a route's names are in the path; 0: it has none.
 struct route_match {
@@ -176,6 +177,17 @@ static bool route_is_version_1(const struct admin_request *r)
     return ox_starts_with(r->head.path, "/lookup/v2/destination/");
 }
 
+// The reason if the request is for a feature of Pulsar that Oxbow refuses, else NULL.
+static const char *route_find_refusal(const struct admin_request *r, const char *method)
+{
+    static const struct admin_route refused[] = {ADMIN_ROUTES_REFUSED};
+    struct route_match match;
+    for (size_t i = 0; i < OX_COUNT(refused); i++)
+        if (strcmp(method, refused[i].method) == 0 && route_matches(&refused[i], r, &match))
+            return refused[i].arg;
+    return NULL;
+}
+
 void admin_dispatch(struct admin_request *r)
 {
     const char *method = r->head.method;
@@ -190,8 +202,11 @@ void admin_dispatch(struct admin_request *r)
         path_known = true;
     if (!admin_require_login(r, route) || !admin_require_host(r, route))
         return;
+    const char *refusal = route ? NULL : route_find_refusal(r, method);
     if (route)
         route_call(r, route, &search.match);
+    else if (refusal)
+        admin_fail(r, HTTP_NOT_IMPLEMENTED, "%s", refusal);
     else if (strcmp(method, "OPTIONS") == 0)
         route_options(r);
     else if (path_known)

@@ -55,7 +55,6 @@ struct admin_route {
     const char *members; // that an object in the body may have, for admin_members_check; NULL: not checked
     enum admin_scope scope;
     uint8_t scope_at;        // the segment of the path that names a bundle, a broker or a group, or 0
-    bool stored_only;        // it sets a value that is not enforced
     bool bookies_only;       // it sets a value that an embedded store ignores
     bool cluster_only;       // it sets a value that a broker on embedded metadata ignores
     bool authorization_only; // it sets a value that has no effect without authorizationEnabled
@@ -69,7 +68,7 @@ struct admin_route_table {
     size_t count;
 };
 
-// Finds the request's route, checks the names in its path and has its handler run. Answers 401, 403, 404, 405 and 412 itself.
+// Finds the request's route, checks the names in its path and has its handler run. Answers 401, 403, 404, 405, 412 and 501 itself.
 void admin_dispatch(struct admin_request *r);
 // Sets r->admin. True if the request was refused because of a shutdown, its web origin or a malformed path.
 bool admin_refuse_early(struct admin_request *r) OX_CHECKED;

@@ -20,34 +20,6 @@ void admin_warn(struct admin_request *r, const char *sentence)
     ox_free(all);
 }
 
-// The feature is the path of a route, or the name of a member.
-static const char *warning_remedy(const char *feature)
-{
-    static const char *const remedies[][2] = {
-        {"offload", "name a cold storage with oxbowctl storage tier, then set it on the namespace or topic again"},
-        {"quota", "the load balancer measures the load, so tune its loadBalancer settings instead"},
-        {"resource", "set publishRate and dispatchRate on the namespace instead"},
-        {"dispatcherPause",
-         "keep managedLedgerMaxUnackedRangesToPersist high, so that all acknowledgements are stored"},
-        {"shadow", "subscribe to the source topic instead"},
-        {"migrat", "clients are not redirected, so change their service URL"},
-        {"peers", "clients are not redirected, so change their service URL"},
-        {"latency", "read the latencies from /metrics instead"},
-    };
-    for (size_t i = 0; i < OX_COUNT(remedies); i++)
-        if (strstr(feature, remedies[i][0]))
-            return remedies[i][1];
-    return "remove it";
-}
-
-void admin_warn_stored_only(struct admin_request *r, const char *subject, const char *feature)
-{
-    char *text =
-        ox_asprintf("%s is stored but not enforced by this version of Oxbow: %s", subject, warning_remedy(feature));
-    admin_warn(r, text);
-    ox_free(text);
-}
-
 void admin_warn_if_no_bookies(struct admin_request *r)
 {
     const struct ox_router *router = r->admin->shard->router;
@@ -65,9 +37,7 @@ void admin_warn_if_not_authorizing(struct admin_request *r)
 
 void admin_warn_if_not_enforced(struct admin_request *r)
 {
-    if (r->route->stored_only)
-        admin_warn_stored_only(r, "this setting", r->route->path);
-    else if (r->route->authorization_only)
+    if (r->route->authorization_only)
         admin_warn_if_not_authorizing(r);
     else if (r->route->cluster_only && !ox_owners_clustered(&r->admin->shard->owners))
         admin_warn(r, "this setting is stored but not enforced: a broker on embedded metadata owns every bundle, so "

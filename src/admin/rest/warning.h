@@ -7,8 +7,6 @@
 // Adds a sentence to the response header X-Oxbow-Warning, unless the header has it already.
 void admin_warn(struct admin_request *r, const char *sentence);
 
-// Warns that `subject` belongs to a feature that Oxbow lacks. `feature`, a route's path or a member, selects the remedy.
-void admin_warn_stored_only(struct admin_request *r, const char *subject, const char *feature);
 // Warns about a value for bookies if the active storage has none.
 void admin_warn_if_no_bookies(struct admin_request *r);
 // Warns about a permission if authorization is off.

@@ -18,7 +18,6 @@ enum tp_layout {
     TP_QUOTA,        // an object by kind of quota
     TP_DELAYED,      // three members
     TP_SUBSCRIPTION, // of one subscription, in subscriptionPolicies
-    TP_SHADOWS,      // a member of its own: topics that must be there
 };
 
 struct tp_policy {
@@ -31,7 +30,7 @@ struct tp_policy {
     json_t *(*in_force)(const struct ox_policies *p,
                         const struct ox_shard *sh); // what applies, for applied=true; NULL: Pulsar knows no such question
     const char *fallback;                           // JSON of an answer where nothing is set
-    bool bodiless;                                  // setting it turns it on
+    bool bodiless;                                  // setting it turns it on: only the dispatcher's pause
     void (*show)(json_t *value);                    // adds what is shown beside it; NULL: nothing
 };
 
@@ -220,7 +219,7 @@ static const struct tp_policy tp_policies[] = {
      TP_PLAIN, false, in_force_off, "false", true, NULL},
     {"entryFilters", "POST", "entryFilters", &policy_entry_filters, TP_PLAIN, false, in_force_filters, NULL, false, NULL},
     {"offloadPolicies", "POST", "offloadPolicies", &policy_offload, TP_PLAIN, false, NULL, NULL, false, policy_offload_show},
-    {"shadowTopics", "PUT", "shadowTopics", &policy_texts, TP_SHADOWS, false, NULL, NULL, false, NULL},
+    {"shadowTopics", "PUT", "shadowTopics", &policy_texts, TP_PLAIN, false, NULL, NULL, false, NULL},
 };
 static const struct tp_policy tp_clusters = {
     .name = "replication", .method = "POST", .member = "replicationClusters", .shape = &policy_texts};
@@ -245,8 +244,6 @@ struct tp_call {
     json_t *value;      // to be set
     char *subscription; // TP_SUBSCRIPTION
     struct ox_partitions_get look;
-    struct ox_topic_name shadow;   // TP_SHADOWS: the one that is looked for
-    size_t shadows;                // TP_SHADOWS: those that have been looked for
     const struct admin_rule *rule; // NULL unless Kafka's configs may have a say
     struct ox_rule_configs_get kafka;
     uint32_t ignored; // the policies to warn about if Kafka clients use the topic
@@ -283,7 +280,6 @@ static void tp_done(struct ox_seq *s, enum ox_err err)
         admin_topic_error(r, err, NULL);
     json_decref(c->value);
     ox_free(c->subscription);
-    ox_topic_name_fini(&c->shadow);
     ox_free(c);
 }
 
@@ -359,38 +355,7 @@ static enum ox_err tp_change(struct ox_topic_policies_update *u, json_t *policie
 
 static ox_step tp_read(struct ox_seq *s);
 static ox_step tp_write(struct ox_seq *s);
-static ox_step tp_shadows(struct ox_seq *s);
 static ox_step tp_weigh(struct ox_seq *s);
-
-static ox_step tp_shadow_missing(struct tp_call *c, const char *name)
-{
-    admin_fail(c->request, HTTP_PRECONDITION_FAILED, "Shadow topic [%s] not exists.", name);
-    return OX_FINISH(&c->seq, OX_OK);
-}
-
-static ox_step tp_shadow_found(struct ox_seq *s)
-{
-    struct tp_call *c = tp_of(s);
-    if (s->err == OX_E_TOPIC_NOT_FOUND || s->err == OX_E_NAMESPACE_NOT_FOUND)
-        return tp_shadow_missing(c, c->shadow.full);
-    return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, tp_shadows);
-}
-
-// Each topic of the list must be there, then it is kept.
-static ox_step tp_shadows(struct ox_seq *s)
-{
-    struct tp_call *c = tp_of(s);
-    const char *name = json_string_value(json_array_get(c->value, c->shadows++));
-    if (!name)
-        return OX_GOTO(s, tp_write);
-    ox_topic_name_fini(&c->shadow);
-    if (ox_topic_name_parse(&c->shadow, name) != OX_OK)
-        return tp_shadow_missing(c, name);
-    memset(&c->look, 0, sizeof c->look);
-    ox_seq_bind(s, &c->look.op, "partitions.get");
-    ox_partitions_get(c->request->admin->shard, &c->look, &c->shadow);
-    return OX_WAIT(s, tp_shadow_found);
-}
 
 static ox_step tp_found(struct ox_seq *s)
 {
@@ -399,7 +364,7 @@ static ox_step tp_found(struct ox_seq *s)
         return OX_FINISH(s, s->err);
     if (strcmp(c->request->route->method, "GET") == 0)
         return c->rule && admin_query_true(c->request, "applied") ? OX_GOTO(s, tp_weigh) : OX_GOTO(s, tp_read);
-    return c->policy && c->policy->layout == TP_SHADOWS ? OX_GOTO(s, tp_shadows) : OX_GOTO(s, tp_write);
+    return OX_GOTO(s, tp_write);
 }
 
 static ox_step tp_find(struct ox_seq *s)
@@ -594,8 +559,6 @@ static ox_step tp_retained_get(struct ox_seq *s)
 static ox_step tp_tier(struct ox_seq *s)
 {
     struct tp_call *c = tp_of(s);
-    if (c->update.global && c->value)
-        admin_warn(c->request, "a global offload policy is stored but not enforced: set it without isGlobal");
     if (c->update.global)
         return OX_GOTO(s, tp_conclude);
     OX_CLEANUP(ox_free_ptr)
@@ -682,14 +645,25 @@ static ox_step tp_note(struct tp_call *c)
     return OX_THEN(&c->seq, tp_update);
 }
 
+static ox_step tp_offload_got(struct ox_seq *s)
+{
+    struct tp_call *c = tp_of(s);
+    OX_CLEANUP(ox_free_ptr)
+    char *log = ox_topic_name_storage(&c->request->topic);
+    bool fits = admin_offload_fits(c->request, log, c->value, json_object_get(c->get.own, c->policy->member));
+    json_decref(c->get.own);
+    return fits ? tp_note(c) : OX_FINISH(s, OX_OK);
+}
+
 static ox_step tp_write(struct ox_seq *s)
 {
     struct tp_call *c = tp_of(s);
-    if (!admin_query_true(c->request, "isGlobal"))
+    bool sets_offload = c->value && c->policy->shape == &policy_offload; // never a global one
+    if (!sets_offload && !admin_query_true(c->request, "isGlobal"))
         return tp_note(c);
     ox_seq_bind(s, &c->get.op, "topic.policies.local");
     ox_topic_policies_get(c->request->admin->shard, &c->get, &c->request->topic);
-    return OX_THEN(s, tp_local_got);
+    return sets_offload ? OX_THEN(s, tp_offload_got) : OX_THEN(s, tp_local_got);
 }
 
 static bool tp_message_size_fits(struct admin_request *r, const json_t *value)
@@ -710,36 +684,37 @@ static bool tp_clusters_fit(struct admin_request *r, const json_t *value)
     return !r->answered;
 }
 
-// Policies of which an empty body, or an empty list, says nothing. False: answered.
+// Policies of which an empty body says nothing. False: answered.
 static bool tp_says_something(struct admin_request *r, const struct tp_policy *p, const json_t *body)
 {
     bool empty = !body || json_is_null(body);
-    if (p->layout == TP_SHADOWS && (empty || (json_is_array(body) && !json_array_size(body))))
-        admin_fail(r, HTTP_PRECONDITION_FAILED, "Cannot specify empty shadow topics, please use remove command instead.");
-    else if (p == &tp_clusters && empty)
+    if (p == &tp_clusters && empty)
         return tp_clusters_fit(r, body);
     else if (p->shape == &policy_offload && empty)
         admin_fail(r, HTTP_PRECONDITION_FAILED, "The offloadPolicies must be specified: the body is empty");
     return !r->answered;
 }
 
-// The name of the feature that a policy asks for, if only Pulsar has it; else NULL.
-static const char *tp_needs_pulsar(const struct tp_policy *p)
+// False: answered.
+static bool tp_offload_is_allowed(struct admin_request *r)
 {
-    if (p->layout == TP_SHADOWS)
-        return "shadow topics";
-    return p->shape == &policy_offload ? "offloading" : NULL;
+    if (r->admin->shard->owners.guest)
+        admin_fail(r, HTTP_CONFLICT,
+                   "Oxbow serves %s and does not support offloading: run `oxbowctl pulsar give-back %s` first",
+                   r->topic.full, r->topic.ns);
+    else if (admin_query_true(r, "isGlobal"))
+        admin_fail(r, HTTP_NOT_IMPLEMENTED,
+                   "Oxbow does not support global offload policies: set the policy in each cluster, without isGlobal");
+    return !r->answered;
 }
 
 // False: answered.
 static bool tp_value_fits(struct admin_request *r, const struct tp_policy *p, const json_t *value)
 {
-    const char *feature = r->admin->shard->owners.guest ? tp_needs_pulsar(p) : NULL;
-    if (feature) {
-        admin_fail(r, HTTP_CONFLICT, "Oxbow serves %s and does not support %s: run `oxbowctl pulsar give-back %s` first",
-                   r->topic.full, feature, r->topic.ns);
-        return false;
-    }
+    if (p->shape == &policy_offload)
+        return tp_offload_is_allowed(r);
+    if (p->bodiless)
+        return admin_pause_fits(r);
     if (strcmp(p->name, "maxMessageSize") == 0)
         return tp_message_size_fits(r, value);
     return p != &tp_clusters || tp_clusters_fit(r, value);

@@ -7,12 +7,21 @@
 #include "base/limits.h"
 #include "broker/format/partitions_node.h"
 #include "gen/rest_routes.h"
+#include "gen/unsupported_routes.h"
 #include "kafka/log/rules/stored.h"
+
+#define SHADOW_SOURCE "PULSAR.SHADOW_SOURCE" // the property that makes a topic a shadow topic in Pulsar
 
 // Properties of the log that are not the user's.
 static bool property_is_ours(const char *name)
 {
     return strncmp(name, "pulsar.", 7) == 0 || strncmp(name, "oxbow", 5) == 0 || strcmp(name, "index") == 0;
+}
+
+// A stored value may be written back. Either value is NULL if there is none.
+static bool property_adds_shadow(const char *source, const char *stored)
+{
+    return source && (!stored || strcmp(source, stored) != 0);
 }
 
 // ---- showing
@@ -51,6 +60,9 @@ static ox_step set_run(struct admin_each *e)
     const struct ox_kv_pair *pair = &e->properties.pairs[e->number];
     if (!e->topic->ml)
         return each_refuse(e, HTTP_METHOD_NOT_ALLOWED, "a non-persistent topic has no properties");
+    if (!e->flag && e->number == 0 &&
+        property_adds_shadow(ox_kv_find(&e->properties, SHADOW_SOURCE), ox_kv_find(&e->topic->ml->properties, SHADOW_SOURCE)))
+        return each_refuse(e, HTTP_NOT_IMPLEMENTED, ADMIN_LACKS_SHADOW_TOPICS);
     each_bind(e, &e->u.property.op);
     ox_mledger_set_property(e->topic->ml, &e->u.property, pair->key, e->flag ? NULL : pair->value);
     return each_wait(e);
@@ -80,7 +92,12 @@ static bool whole_change(struct admin_node *n)
     OX_JSON_MEMBERS(changes, key, value)
         if (!whole_may_edit(n, key))
             return false;
-    json_object_update(ox_json_object_at(n->value, "properties"), changes);
+    json_t *stored = ox_json_object_at(n->value, "properties");
+    if (property_adds_shadow(ox_json_text(changes, SHADOW_SOURCE), ox_json_text(stored, SHADOW_SOURCE))) {
+        admin_fail(n->request, HTTP_NOT_IMPLEMENTED, ADMIN_LACKS_SHADOW_TOPICS);
+        return false;
+    }
+    json_object_update(stored, changes);
     return true;
 }
 
@@ -116,7 +133,7 @@ bool admin_properties_count_fits(struct admin_request *r, const json_t *properti
     return false;
 }
 
-bool admin_properties_fit(struct admin_request *r, json_t *properties)
+static bool properties_are_valid(struct admin_request *r, json_t *properties)
 {
     if (!admin_properties_count_fits(r, properties))
         return false;
@@ -131,9 +148,17 @@ bool admin_properties_fit(struct admin_request *r, json_t *properties)
     return !wrong;
 }
 
+bool admin_properties_fit(struct admin_request *r, json_t *properties)
+{
+    if (!json_object_get(properties, SHADOW_SOURCE))
+        return properties_are_valid(r, properties);
+    admin_fail(r, HTTP_NOT_IMPLEMENTED, ADMIN_LACKS_SHADOW_TOPICS);
+    return false;
+}
+
 void admin_properties_set(struct admin_request *r, json_t *properties)
 {
-    if (!admin_properties_fit(r, properties))
+    if (!properties_are_valid(r, properties))
         return;
     if (!json_object_size(properties)) {
         admin_empty(r, HTTP_NO_CONTENT);

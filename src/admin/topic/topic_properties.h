@@ -10,7 +10,7 @@ void admin_properties_set(struct admin_request *r, json_t *properties);
 
 // False if an object has more than OX_PROPERTIES_MAX members; the request has then been answered.
 bool admin_properties_count_fits(struct admin_request *r, const json_t *properties);
-// False unless a topic can have these properties; the request has then been answered.
+// False unless a new topic can have these properties; the request has then been answered.
 bool admin_properties_fit(struct admin_request *r, json_t *properties);
 
 #endif

@@ -127,10 +127,7 @@ static bool alteration_edit(struct ox_kafka_topic_configure *configure, struct o
     }
     if (valid && !configure->topic.rules.managed && !before.count && !configs->count)
         return false; // storing no configs would still make a Pulsar topic count as used by Kafka clients
-    const char *was_tiered = ox_kv_find(&before, "remote.storage.enable"); // it outlives the tier rule
-    bool cold = (was_tiered && strcmp(was_tiered, "true") == 0) ||
-                ox_kafka_topic_has_cold_storage(a->job.each.r->server, configure->name);
-    if (valid && ox_kafka_configs_check(configs, cold, &why))
+    if (valid && ox_kafka_configs_check(configs, &before, ox_kafka_topic_has_cold_storage(k, configure->name), &why))
         return alteration_suits_mirror(a, &before, configs) && alteration_suits_policies(a) && !a->request.validate_only;
     a->job.refusal = (struct verdict){OX_KAFKA_INVALID_CONFIG, ox_kafka_strdup(a->job.each.r, why.data)};
     return false;

@@ -66,7 +66,8 @@ static const char *creation_set_configs(struct creation *c)
         valid = ox_kafka_configs_edit(&c->create.configs, OX_KAFKA_EDIT_SET, config->name, config->value, &why);
     }
     bool cold = ox_kafka_topic_has_cold_storage(c->job.each.r->server, c->topic->name);
-    return valid && ox_kafka_configs_check(&c->create.configs, cold, &why) ? NULL : ox_kafka_strdup(c->job.each.r, why.data);
+    valid = valid && ox_kafka_configs_check(&c->create.configs, &(struct ox_kv){0}, cold, &why);
+    return valid ? NULL : ox_kafka_strdup(c->job.each.r, why.data);
 }
 
 static int32_t creation_count(const struct ox_kafka_request *r, const struct oxk_create_topics_request_topic *t)

@@ -9,6 +9,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/text.h"
+#include "wire/records/batch.h"
 
 #define BOOLEAN OX_KAFKA_CONFIG_BOOLEAN
 #define STRING OX_KAFKA_CONFIG_STRING
@@ -24,12 +25,13 @@
 #define NO_FILES "Partitions have no files of their own. Remove it."
 #define NO_FLUSH "The storage decides when it syncs. Set storeSyncPolicy, or journalSyncData on the bookies."
 #define NO_REPLICAS "Brokers hold no replicas. Remove it."
-#define NO_PAUSE "Disabling remote.storage.enable brings the data back and deletes none. Remove it."
+#define NO_PAUSE "Records move to the cold storage while remote.storage.enable is true. Remove it, or disable that."
+#define NO_DELETION "Disabling remote.storage.enable brings the data back and deletes none. Remove it."
 #define NO_COPY_LAG \
     "Records are copied to the cold storage when they move. Set local.retention.ms or local.retention.bytes."
 #define NO_RECORD_LIMIT \
     "Only a whole batch is limited, to 32 MiB once decompressed. Remove it, or set max.message.bytes."
-#define NO_DEAD_LETTERS "Share groups write no dead letters. Remove it."
+#define NO_DEAD_LETTERS "Share groups write no dead letters. Remove it, and let the consumer write them."
 #define REMOTE "remote.storage.enable"
 
 const struct ox_kafka_config ox_kafka_configs[] = {
@@ -73,7 +75,7 @@ const struct ox_kafka_config ox_kafka_configs[] = {
     {"remote.copy.lag.bytes", LONG, "-1", .min = -1, .remedy = NO_COPY_LAG},
     {"remote.copy.lag.ms", LONG, "0", .min = -1, .remedy = NO_COPY_LAG},
     {"remote.log.copy.disable", BOOLEAN, "false", .choices = "true,false", .remedy = NO_PAUSE},
-    {"remote.log.delete.on.disable", BOOLEAN, "false", .choices = "true,false", .remedy = NO_PAUSE},
+    {"remote.log.delete.on.disable", BOOLEAN, "false", .choices = "true,false", .remedy = NO_DELETION},
     {REMOTE, BOOLEAN, "false", .choices = "true,false", .tiering = true,
      .help = "Whether local.retention.ms and local.retention.bytes apply."},
     {"retention.bytes", LONG, "-1", "log.retention.bytes",
@@ -250,11 +252,30 @@ bool ox_kafka_configs_edit(struct ox_kv *configs, enum ox_kafka_config_edit edit
     return why->len == before;
 }
 
-bool ox_kafka_configs_check(const struct ox_kv *configs, bool has_cold_storage, struct ox_str *why)
+// True if the value promises something that the broker does not do. Other values without effect are harmless.
+static bool config_misleads(const struct ox_kv *configs, const char *name)
 {
-    if (configs_are_tiered(configs) && !has_cold_storage) {
+    const char *value = config_value(configs, name);
+    if (strcmp(name, "max.decompressed.message.bytes") == 0)
+        return strtoull(value, NULL, 10) < OX_KBATCH_PLAIN_BYTES_MAX;
+    if (strcmp(name, "remote.log.copy.disable") == 0)
+        return strcmp(value, "true") == 0 && configs_are_tiered(configs);
+    return strcmp(name, "errors.deadletterqueue.group.enable") == 0 && strcmp(value, "true") == 0;
+}
+
+bool ox_kafka_configs_check(const struct ox_kv *configs, const struct ox_kv *before, bool has_cold_storage, struct ox_str *why)
+{
+    if (configs_are_tiered(configs) && !configs_are_tiered(before) && !has_cold_storage) { // it outlives the tier rule
         ox_str_adds(why, REMOTE "=true needs a cold storage. Name one with oxbowctl storage tier, or set it to false.");
         return false;
+    }
+    for (const struct ox_kafka_config *c = ox_kafka_configs; c->name; c++) {
+        const char *value = config_value(configs, c->name);
+        bool is_stored = config_misleads(before, c->name) && strcmp(value, config_value(before, c->name)) == 0;
+        if (config_misleads(configs, c->name) && !is_stored) {
+            ox_str_addf(why, "%s=%s is not supported. %s", c->name, value, c->remedy);
+            return false;
+        }
     }
     const char *min = config_value(configs, "min.compaction.lag.ms"),
                *max = config_value(configs, "max.compaction.lag.ms");

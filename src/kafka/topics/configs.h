@@ -46,7 +46,9 @@ const char *ox_kafka_config_remedy(const struct ox_kv *configs, const char *name
 // `why` then has a sentence.
 bool ox_kafka_configs_edit(struct ox_kv *configs, enum ox_kafka_config_edit edit, const char *name, const char *value,
                            struct ox_str *why) OX_CHECKED;
-// Checks the rules that involve several configs. False if one is broken; `why` then has a sentence.
-bool ox_kafka_configs_check(const struct ox_kv *configs, bool has_cold_storage, struct ox_str *why) OX_CHECKED;
+// Checks the rules that involve several configs, and refuses a value without effect that would mislead, unless `before`
+// has it already. `before` is empty for a new topic. False if a rule is broken; `why` then has a sentence.
+bool ox_kafka_configs_check(const struct ox_kv *configs, const struct ox_kv *before, bool has_cold_storage,
+                            struct ox_str *why) OX_CHECKED;
 
 #endif

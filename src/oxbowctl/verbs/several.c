@@ -8,8 +8,6 @@
 #include "base/text.h"
 #include "oxbowctl/verbs/verbs.h"
 
-#define SHADOW_SOURCE "PULSAR.SHADOW_SOURCE" // the property that makes a topic a shadow
-
 // A tenant may use all clusters that are there, unless some are named.
 int ctl_tenants_create(struct ctl *ctl)
 {
@@ -92,58 +90,6 @@ int ctl_topics_message_id(struct ctl *ctl)
     json_object_set_new(ctl->names, "time", json_sprintf("%lld", (long long)ms));
     int status = ctl_row_ask(ctl, &answer);
     return answer ? ctl_row_show(ctl, answer) : status;
-}
-
-// ---- shadow topics --------------------------------------------------------------------------------------------------
-
-// The source's partitions are the shadow's.
-static int shadow_make(struct ctl *ctl, const char *source, int64_t partitions)
-{
-    struct ctl_request request;
-    json_auto_t *answer = NULL;
-    int status = ctl_request_make(ctl, &request);
-    if (status == CTL_DONE) {
-        json_t *properties = request.body ? request.body : json_object();
-        json_object_set_new(properties, SHADOW_SOURCE, json_string(source));
-        request.body = properties;
-        if (partitions > 0) {
-            ox_str_adds(&request.path, "/partitions");
-            request.body = json_pack("{s:I,s:o}", "partitions", (json_int_t)partitions, "properties", properties);
-            request.media = "application/vnd.partitioned-topic-metadata+json";
-        }
-        status = ctl_request_send(ctl, &request, &answer);
-    }
-    ctl_request_fini(&request);
-    return status;
-}
-
-int ctl_topics_shadow_create(struct ctl *ctl)
-{
-    struct ctl_topic source;
-    json_auto_t *metadata = NULL;
-    if (!ctl_topic_parse(ctl_text(ctl, "--source"), &source))
-        return ctl_misuse(ctl, "--source expects a topic, not '%s'", ctl_text(ctl, "--source"));
-    json_auto_t *text = json_string(source.full);
-    json_t *own = ctl->names;
-    ctl->names = json_object();
-    ctl_value_names(text, CTL_TOPIC, ctl->names);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ctl_path_make(ctl, "/admin/v2/{domain}/{tenant}/{namespace}/{topic}/partitions");
-    json_decref(ctl->names);
-    ctl->names = own;
-    int status = ctl_get(ctl, path, source.full, &metadata);
-    if (status == CTL_DONE)
-        status = shadow_make(ctl, source.full, ox_json_int(metadata, "partitions"));
-    ctl_topic_fini(&source);
-    return status;
-}
-
-int ctl_topics_shadow_source(struct ctl *ctl)
-{
-    json_auto_t *properties = NULL;
-    int status = ctl_row_ask(ctl, &properties);
-    json_t *source = json_object_get(properties, SHADOW_SOURCE);
-    return properties ? ctl_row_show(ctl, source ? source : json_null()) : status;
 }
 
 // ---- compactions and offloads ---------------------------------------------------------------------------------------

@@ -70,8 +70,6 @@ int ctl_topics_list(struct ctl *ctl);
 int ctl_topics_stats(struct ctl *ctl);
 int ctl_topics_partitioned_lookup(struct ctl *ctl);
 int ctl_topics_message_id(struct ctl *ctl);
-int ctl_topics_shadow_create(struct ctl *ctl);
-int ctl_topics_shadow_source(struct ctl *ctl);
 int ctl_topics_task(struct ctl *ctl);
 int ctl_topics_offload(struct ctl *ctl);
 int ctl_groups_reset(struct ctl *ctl);

@@ -32,7 +32,7 @@ public class PulsarShim extends Oxbowd {
     final List<AutoCloseable> clients = new ArrayList<>();
     ServiceConfiguration conf;
     Map<String, String> applied = Map.of();
-    boolean wantsNewPort;
+    boolean wantsNewPort, hasColdStorage;
 
     PulsarShim() throws Exception { settings.put("kafkaServicePort", port()); }
 
@@ -66,6 +66,25 @@ public class PulsarShim extends Oxbowd {
 
     public static boolean startsWithCluster(String name) {
         return name.equals("global") || ALL.stream().anyMatch(each -> name.equals(each.settings.get("clusterName")));
+    }
+
+    /** Oxbow takes offload policies only once a tier rule names a storage. */
+    public static void nameColdStorage() throws Exception {
+        for (Oxbowd each : ALL)
+            if (each instanceof PulsarShim shim && shim.process != null && !shim.hasColdStorage) {
+                shim.storage("register", "cold", "--uri", "embedded:" + shim.folder.resolve("cold"));
+                shim.storage("tier", "cold", "--all");
+                shim.hasColdStorage = true;
+            }
+    }
+
+    void storage(String... words) throws Exception {
+        String program = PROGRAM.replaceFirst("oxbowd$", "oxbowctl");
+        List<String> command = new ArrayList<>(List.of(program, "--url", "http://127.0.0.1:" + web, "storage"));
+        command.addAll(List.of(words));
+        Process run = new ProcessBuilder(command).redirectErrorStream(true).start();
+        String said = new String(run.getInputStream().readAllBytes());
+        if (run.waitFor() != 0) throw new IllegalStateException(said);
     }
 
     void follow() throws Exception {
