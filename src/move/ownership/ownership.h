@@ -53,7 +53,7 @@ struct ox_ownership_config {
 // Creates the state of a broker that has not joined yet. From now on `lost` may be called. The config is copied.
 struct ox_ownership *ox_ownership_new(const struct ox_ownership_config *config);
 // Checks that this broker could join the live ones, without writing anything.
-// Errors: CONFLICT (one is a Pulsar broker or knows no channel, or `may_share` refuses), those of the metadata store.
+// Errors: CONFLICT (one is a Pulsar broker or too old a release, or `may_share` refuses), those of the metadata store.
 void ox_ownership_check(struct ox_ownership *o, struct ox_op *op);
 // Installs the owner lookup in the shard, and registers the addresses of ox_owners_self and `storage` (borrowed until
 // done). It sets owners.kafka_node_id to a number that is unique in the cluster and stays with this broker's id.

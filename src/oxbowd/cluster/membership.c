@@ -6,6 +6,7 @@
 #include "base/encoding/json.h"
 #include "base/mem.h"
 #include "base/sets/search.h"
+#include "base/version.h"
 #include "metastore/url/metadata_url.h"
 #include "move/ownership/guest.h"
 #include "oxbowd/network/network.h"
@@ -52,6 +53,7 @@ static void membership_done(struct ox_seq *s)
     if (s->err != OX_OK && m->trouble->len == 0)
         ox_str_addf(m->trouble, "cannot join the cluster at %s: %s", m->public_url, ox_err_text(s->err));
     subtree_close(&m->brokers, NULL);
+    ox_kv_fini(&m->obstacles);
 }
 
 static bool membership_rejoins(const struct membership *m)
@@ -279,11 +281,16 @@ static ox_step open_scalable(struct ox_seq *s)
     return OX_WAIT(s, open_scalable_read);
 }
 
-static void open_brokers_changed(struct subtree *t, char *const *names, size_t count)
+static void open_brokers_changed(struct subtree *t, const char *id, const struct ox_meta_get *node)
 {
     struct membership *m = CONTAINER_OF(t, struct membership, brokers);
-    m->address_taken = ox_strings_have(names, count, m->broker_id);
-    if (!m->address_taken)
+    json_auto_t *registration = node ? ox_json_parse(node->value) : NULL;
+    const char *version = ox_json_text_or(registration, "brokerVersionString", "");
+    if (node && (strcmp(id, m->broker_id) == 0 || ox_version_is_too_old(version)))
+        ox_kv_set(&m->obstacles, id, version);
+    else
+        ox_kv_remove(&m->obstacles, id);
+    if (!m->obstacles.count)
         ox_seq_wake(&m->seq, OX_OK);
 }
 
@@ -309,29 +316,38 @@ static bool open_port_is_free(const struct membership *m)
     return true;
 }
 
+static void open_begin_wait(struct membership *m, const char *broker, const char *hint)
+{
+    m->wait_until_ns = ox_now_ns(m->seq.loop) + ox_config_session_ms(m->config, NULL) * OX_MS + EXPIRY_SLACK_NS;
+    ox_warn(m->seq.loop->log, "oxbowd.registration.waiting", "broker=%s hint=" OX_LOG_Q, broker, hint);
+}
+
 // A registration under this broker's own address, with nobody listening there, is probably left from a crash. Only its
-// expiry proves that, since brokers on two machines can be given the same advertised address.
+// expiry proves that, since brokers on two machines can be given the same advertised address. The registration of an old
+// release may be left from a crash too, and in PostgreSQL it expires only while another session is open.
 static ox_step open_brokers_listed(struct ox_seq *s)
 {
     struct membership *m = membership_of(s);
-    if (s->err == OX_OK && !m->address_taken && m->config->pulsarGuestMode && strcmp(m->brokers.path, OX_GUESTS_PATH) != 0) {
+    if (s->err == OX_OK && !m->obstacles.count && m->config->pulsarGuestMode && strcmp(m->brokers.path, OX_GUESTS_PATH) != 0) {
         subtree_close(&m->brokers, NULL);
-        m->brokers = (struct subtree){.path = OX_GUESTS_PATH, .listed = open_brokers_changed};
+        m->brokers = (struct subtree){.path = OX_GUESTS_PATH, .depth = 1, .changed = open_brokers_changed};
         return OX_GOTO(s, open_brokers);
     }
-    if (s->err != OX_OK || !m->address_taken)
+    if (s->err != OX_OK || !m->obstacles.count)
         return OX_FINISH(s, s->err);
+    bool address_taken = ox_kv_find(&m->obstacles, m->broker_id) != NULL;
+    if (!m->wait_until_ns && !address_taken)
+        open_begin_wait(m, m->obstacles.pairs[0].key,
+                        "that broker is older than release " OX_OLDEST_RELEASE
+                        ", so this one cannot join it; waiting for its metadata session to end");
+    else if (!m->wait_until_ns && (membership_rejoins(m) || open_port_is_free(m))) // a rejoining broker holds the port
+        open_begin_wait(m, m->broker_id, "this address is still registered; waiting for that metadata session to time out");
     uint64_t now_ns = ox_now_ns(s->loop);
-    if (!m->wait_until_ns && (membership_rejoins(m) || open_port_is_free(m))) { // a rejoining broker holds the port
-        m->wait_until_ns = now_ns + ox_config_session_ms(m->config, NULL) * OX_MS + EXPIRY_SLACK_NS;
-        ox_warn(s->loop->log, "oxbowd.registration.waiting", "broker=%s hint=" OX_LOG_Q, m->broker_id,
-                "this address is still registered; waiting for that metadata session to time out");
-    }
-    if (now_ns >= m->wait_until_ns) {
+    if (now_ns < m->wait_until_ns)
+        return OX_SLEEP(s, m->canceled ? 0 : m->wait_until_ns - now_ns, open_brokers);
+    if (address_taken)
         ox_str_addf(m->trouble, OX_SAME_ADDRESS_FORMAT, m->broker_id);
-        return OX_FINISH(s, OX_E_CONFLICT);
-    }
-    return OX_SLEEP(s, m->canceled ? 0 : m->wait_until_ns - now_ns, open_brokers);
+    return OX_FINISH(s, address_taken ? OX_E_CONFLICT : OX_OK);
 }
 
 void membership_cancel(struct membership *m)
@@ -350,7 +366,7 @@ void membership_connect(struct membership *m, struct ox_op *op, const char *url)
 void membership_check(struct membership *m, struct ox_op *op)
 {
     OX_ASSERT(m->meta);
-    m->brokers = (struct subtree){.path = OX_BROKERS_PATH, .listed = open_brokers_changed};
+    m->brokers = (struct subtree){.path = OX_BROKERS_PATH, .depth = 1, .changed = open_brokers_changed};
     ox_seq_start_op(&m->seq, m->net->loop, op, "membership.check", open_migration, membership_done);
 }
 

@@ -4,6 +4,7 @@
 #ifndef OXBOWD_CLUSTER_MEMBERSHIP_H
 #define OXBOWD_CLUSTER_MEMBERSHIP_H
 
+#include "base/kv.h"
 #include "io/net/stream.h"
 #include "io/seq.h"
 #include "metastore/subtree.h"
@@ -48,7 +49,7 @@ struct membership {
     struct ox_op step;
     struct subtree migration, scalable, brokers;
     bool follows_migration; // `migration` stays open after the check
-    bool address_taken;     // `brokers` lists this broker's id
+    struct ox_kv obstacles; // of `brokers`: the versions, by id, of those with this broker's id or too old a release
     struct ox_meta_children children;
 };
 
@@ -58,6 +59,7 @@ struct membership {
 void membership_connect(struct membership *m, struct ox_op *op, const char *url);
 // Checks that the cluster in `meta` has the configured name, no scalable topics (unless the broker is a guest) and no
 // live broker with this address, and that Pulsar has not migrated it to Oxia. A guest keeps watching for a migration.
+// It waits for the registrations of killed brokers to expire, but leaves the refusal of old releases to the join.
 // It writes no node. Errors: CONFLICT, CANCELED, and those of the store.
 void membership_check(struct membership *m, struct ox_op *op);
 // Ends that watch, if there is one. Call it before `meta` is closed.

@@ -2,6 +2,7 @@
 //
 // Each registration also writes the node id counter. That puts joins in a sequence: a broker has seen and checked every
 // broker that registered before it.
+#include "base/version.h"
 #include "move/ownership/guest/guests.h"
 
 #define NODE_IDS_PATH "/oxbow/node-ids"
@@ -48,6 +49,20 @@ static enum ox_err join_check_foreign(const struct ox_ownership *o)
     return OX_E_CONFLICT;
 }
 
+static enum ox_err join_check_releases(const struct ox_ownership *o)
+{
+    OX_MAP_EACH_OF(&o->members, const struct member, by_id, m) {
+        if (!ox_version_is_too_old(m->view.version))
+            continue;
+        ox_str_addf(o->config.trouble,
+                    "the broker %s runs %s, and release " OX_VERSION " cannot join brokers before " OX_OLDEST_RELEASE
+                    "; stop all brokers and then upgrade them, or upgrade the running cluster release by release",
+                    m->id, m->view.version);
+        return OX_E_CONFLICT;
+    }
+    return OX_OK;
+}
+
 static enum ox_err join_check(const struct ox_ownership *o)
 {
     struct ox_map_node *other = ox_map_first(&o->members);
@@ -55,7 +70,7 @@ static enum ox_err join_check(const struct ox_ownership *o)
         ox_str_addf(o->config.trouble, OX_SAME_ADDRESS_FORMAT, o->self);
         return OX_E_CONFLICT;
     }
-    if (other && !o->config.may_share(o->config.ctx, &MEMBER_OF(other)->view))
+    if (join_check_releases(o) != OX_OK || (other && !o->config.may_share(o->config.ctx, &MEMBER_OF(other)->view)))
         return OX_E_CONFLICT;
     return join_check_foreign(o);
 }

@@ -1,6 +1,7 @@
 // members.c - the live brokers, the leader, and the choice of a broker for a bundle.
 #include <string.h>
 
+#include "base/version.h"
 #include "move/ownership/view/view.h"
 
 #define GIVE_UP_NS (2 * OX_SEC)
@@ -24,6 +25,15 @@ bool members_self_yields(const struct ox_ownership *o)
     return self && self->view.yielding;
 }
 
+// A release that is too old does not know that, and so can join. Stopping the others would leave it all the bundles.
+static void member_arrived(const struct ox_ownership *o, struct member *m)
+{
+    peer_link_reset(&m->link);
+    if (o->phase == OWNERSHIP_SERVING && ox_version_is_too_old(m->view.version))
+        ox_error(o->log, "ownership.broker.too_old", "broker=%s version=" OX_LOG_Q " hint=" OX_LOG_Q, m->id, m->view.version,
+                 "this cluster needs release " OX_OLDEST_RELEASE " or later; stop that broker and upgrade it");
+}
+
 void members_changed(struct subtree *t, const char *id, const struct ox_meta_get *node)
 {
     struct ox_ownership *o = CONTAINER_OF(t, struct ox_ownership, registry);
@@ -40,7 +50,7 @@ void members_changed(struct subtree *t, const char *id, const struct ox_meta_get
     m->json = node ? ox_json_parse(node->value) : NULL;
     if (node && registration_decode(m->id, m->json, &m->view)) {
         if (m->stat.ephemeral_session != node->stat.ephemeral_session)
-            peer_link_reset(&m->link);
+            member_arrived(o, m);
         m->stat = node->stat;
         m->report = link_report_decode(m->json);
         m->unconfirmed = false;
@@ -175,7 +185,7 @@ static enum tier member_tier(const struct ox_ownership *o, const struct member *
 {
     if (m->view.yielding)
         return TIER_YIELDING;
-    if (m->view.draining || !member_is_checked(o, m))
+    if (m->view.draining || !member_is_checked(o, m) || ox_version_is_too_old(m->view.version))
         return TIER_LAST_RESORT;
     uint64_t now_ns = ox_now_ns(o->loop);
     enum tier doubtful = m->link.unfit ? TIER_UNFIT : TIER_SUSPECT;
