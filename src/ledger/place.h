@@ -205,7 +205,7 @@ struct ox_place_users {
     bool roll_call;
     char *address;     // result: of the metadata that the place was last used with; NULL if none is recorded
     bool same_address; // result: that is the address of this process's metadata
-    bool incomplete;   // result: a process without heartbeats, such as one of release 0.3.0, may use the place too
+    bool incomplete;   // result: a process without heartbeats may have used the place too
     // Result: the id and the broker of each other process whose heartbeat has not ended. A running cluster forgets a
     // dead process within two minutes.
     struct ox_kv unended;

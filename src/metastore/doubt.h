@@ -22,12 +22,11 @@ struct ox_meta_recovery {
     struct ox_op op;
     enum ox_recover_action action;
     enum ox_doubt doubt; // result: after the action; LOST after an error
-    bool upgraded;       // result: no session of release 0.3.0 exists, or has existed since the doubt arose
 };
 
-// Takes the action in call order, whatever `upgraded` is. After a lost connection the action may be repeated. A store
+// Takes the action in call order. After a lost connection the action may be repeated. A store
 // whose server keeps no doubt, such as ZooKeeper, does nothing and reports NONE.
-// Errors: those of a get, and UNSUPPORTED (PostgreSQL with the routines of release 0.3.0).
+// Errors: those of a get, and UNSUPPORTED (PostgreSQL with the first edition of the routines).
 void ox_meta_recover(struct ox_meta *meta, struct ox_meta_recovery *recovery);
 
 #endif

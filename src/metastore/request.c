@@ -153,7 +153,6 @@ static void recover_deliver(struct ox_meta_request *r)
 {
     struct ox_meta_recovery *recovery = CONTAINER_OF(r->op, struct ox_meta_recovery, op);
     recovery->doubt = r->err == OX_OK ? (enum ox_doubt)r->stat.version : OX_DOUBT_LOST;
-    recovery->upgraded = r->stat.created_ms != 0;
 }
 
 void ox_meta_recover(struct ox_meta *meta, struct ox_meta_recovery *recovery)
@@ -163,7 +162,6 @@ void ox_meta_recover(struct ox_meta *meta, struct ox_meta_recovery *recovery)
     const struct ox_meta_store *store = CONTAINER_OF(meta, struct ox_meta_store, base);
     OX_ASSERT(recovery->action < OX_COUNT(words));
     recovery->doubt = meta->stale ? OX_DOUBT_LOST : OX_DOUBT_NONE;
-    recovery->upgraded = true;
     if (store->keeps_doubt || meta->stale)
         ox_meta_request_command(meta, &recovery->op, words[recovery->action], recover_deliver);
     else if (store->behind)

@@ -1,7 +1,7 @@
 // anchor.h - the Kafka offset at which a ledger begins, where a loss keeps a restore from counting up to it.
 //
 // An anchor is "ledger:offset" in decimal, with a logical id. The log's property holds its newest anchor. A restore adds
-// those that it finds, in ascending order and separated by commas. Brokers up to 0.4.0 ignore anchors.
+// those that it finds, in ascending order and separated by commas. Stored by 0.4.0 and earlier: no anchors.
 #ifndef MLEDGER_ANCHOR_H
 #define MLEDGER_ANCHOR_H
 

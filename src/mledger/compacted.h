@@ -12,7 +12,7 @@
 //   oxbow.compacted.ID.copies    as _pulsar.copies; absent: none
 //   oxbow.compacted.ID.incomplete  1 if entries were given up when it was written (salvage.h); absent: none were
 //
-// Earlier releases write only the first and keep the others. A further fact gets a further key with a default.
+// Stored by earlier releases: only the first, beside outdated others. A further fact gets a further key with a default.
 #ifndef MLEDGER_COMPACTED_H
 #define MLEDGER_COMPACTED_H
 

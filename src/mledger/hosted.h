@@ -10,7 +10,7 @@
 #include "mledger/format/hosted_name.h"
 #include "mledger/format/record.h"
 
-// For a log with the name of a record log: true if it is a topic, which a user could create up to release 0.3.0.
+// Stored by 0.3.0 and earlier: a user's topic with the name of a record log. For a log with such a name, true if it is one.
 bool ox_ml_record_is_topic(const struct ox_record *record);
 // The log of the topic whose owner owns `log`, to be freed. That is `log` itself for a topic, and for a pending-ack log
 // without a known host.

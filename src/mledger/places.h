@@ -9,7 +9,7 @@
 // Custom metadata of a ledger that is a copy of another one, beside its owner's. Only a ledger that carries them is taken for a copy; the sweep for orphans
 // leaves it alone: whoever moves storage adopts or deletes it.
 #define OX_COPY_OF "oxbow/copy-of"         // "place:physical id" of what it was copied from
-#define OX_COPY_LEDGER "oxbow/copy-ledger" // its logical id; earlier releases do not write it
+#define OX_COPY_LEDGER "oxbow/copy-ledger" // its logical id. Stored by 0.1.0: copies without it
 #define OX_COPY_SWITCH "oxbow/copy-switch" // id of the switch that it was made for
 #define OX_COPY_ENTRIES \
     "oxbow/copy-entries" // how many entries it is to have; with fewer, or not closed, it is unfinished

@@ -5,8 +5,8 @@
 
 #include "base/encoding/crc32c.h"
 #include "base/encoding/json.h"
+#include "base/version.h"
 #include "broker/maintenance/agreement.h"
-#include "client/http/call.h"
 #include "kafka/log/rules/rules.h"
 #include "metastore/update.h"
 #include "oxbowd/broker.h"
@@ -14,13 +14,8 @@
 #include "oxbowd/settings/keeping.h"
 
 #define DEFAULTS_PATH "/oxbow/defaults"
-#define SETTINGS_ROUTE "/admin/v2/brokers/configuration/runtime"
-#define FIRST_VERSION "Oxbow 0.6"     // that stores its own entry
-#define FOLLOWING_VERSION "Oxbow 0.5" // that reads what a topic has stored provisionally (kafka/topics/follow.h)
-#define START_NS (10 * OX_SEC)        // a starting broker stores its entry within this time, unless something is wrong
-#define PAUSE_NS OX_SEC               // between two rounds
-#define ASK_NS (5 * OX_SEC)           // between two questions to an older broker
-#define ANSWER_NS (2 * OX_SEC)
+#define START_NS (10 * OX_SEC) // a starting broker stores its entry within this time, unless something is wrong
+#define PAUSE_NS OX_SEC        // between two rounds
 #define ATTEMPTS_MAX 16U
 
 // Another broker that is live or has an entry.
@@ -28,8 +23,8 @@ struct other {
     struct ox_map_node by_id;
     char *id;
     struct keeping stored; // if is_known
-    bool has_entry, is_known, is_live, is_older;
-    bool cannot_follow;  // it was older than FOLLOWING_VERSION when it was last seen
+    bool has_entry, is_known, is_live;
+    bool is_too_old;     // it is live, and has joined although its release is below OX_OLDEST_RELEASE
     uint64_t unknown_ns; // since when its values have been unknown; 0 while they are known
     uint64_t missed_ns;  // since when it has not been live; 0 while it is
 };
@@ -43,28 +38,19 @@ struct defaults {
     struct ox_map others;   // of struct other
     uint32_t members;       // a digest of the live brokers
     struct keeping applied; // valid once the node is followed
-    bool wants_answers;     // an older broker may have started with other settings
     struct ox_timer timer;
-    // A round asks the older brokers, writes the node, and reads it again.
+    // A round writes the node, and reads it again.
     struct ox_seq seq;
     uint64_t ended_ns;   // of the last round
     struct ox_op *first; // waits for the first round, or NULL
-    json_t *unasked;     // the ids of older brokers
-    json_t *answers;     // their entries, by id
-    struct ox_http_call call;
     struct ox_meta_update update;
     struct ox_op sync;
 };
 
-static json_t *entry_new(const struct keeping *k, bool is_older)
-{
-    return json_pack("{s:o, s:o*}", "settings", keeping_encode(k), "older", is_older ? json_true() : NULL);
-}
-
 static json_t *entry_new_own(const struct defaults *d)
 {
     struct keeping own = keeping_of(d->broker->config);
-    return entry_new(&own, false);
+    return json_pack("{s:o}", "settings", keeping_encode(&own));
 }
 
 static const char *defaults_self(const struct defaults *d)
@@ -101,7 +87,7 @@ static uint64_t other_expiry_ns(const struct defaults *d, const struct other *o)
 // True if it has only just registered, so that the lack of its entry is no fault yet.
 static bool other_is_starting(const struct defaults *d, const struct other *o)
 {
-    return !o->is_older && !o->has_entry && ox_now_ns(d->broker->loop) < o->unknown_ns + START_NS;
+    return !o->has_entry && ox_now_ns(d->broker->loop) < o->unknown_ns + START_NS;
 }
 
 static struct keeping other_values(const struct defaults *d, const struct other *o, const struct keeping *own)
@@ -121,14 +107,13 @@ static void others_read_entries(struct defaults *d)
         struct other *o = other_get(d, id);
         o->has_entry = true;
         o->is_known = keeping_decode(json_object_get(entry, "settings"), &o->stored);
-        o->is_older = ox_json_true(entry, "older");
     }
 }
 
 static void others_read_members(struct defaults *d)
 {
     OX_MAP_EACH_OF(&d->others, struct other, by_id, o)
-        o->is_live = false;
+        o->is_live = o->is_too_old = false;
     size_t count;
     OX_CLEANUP(ox_free_ptr)
     struct ox_broker_view *views = ox_ownership_members(d->broker->ownership, &count);
@@ -137,8 +122,7 @@ static void others_read_members(struct defaults *d)
             continue;
         struct other *o = other_get(d, v->info.id);
         o->is_live = true;
-        o->is_older = strverscmp(v->version, FIRST_VERSION) < 0;
-        o->cannot_follow = strverscmp(v->version, FOLLOWING_VERSION) < 0;
+        o->is_too_old = ox_version_is_too_old(v->version);
     }
     uint64_t now_ns = OX_MAX(ox_now_ns(d->broker->loop), 1U);
     OX_MAP_EACH_OF(&d->others, struct other, by_id, o) {
@@ -184,9 +168,9 @@ static json_t *report_new(const struct defaults *d, const struct keeping *own)
     if (!d->is_read && d->ended_ns)
         json_array_append_new(json_object_get(report, "unknown"), json_string(defaults_self(d)));
     OX_MAP_EACH_OF(&d->others, const struct other, by_id, o) {
-        if (!o->is_known && !other_is_starting(d, o))
+        if (!o->is_known && !o->is_too_old && !other_is_starting(d, o))
             json_array_append_new(json_object_get(report, "unknown"), json_string(o->id));
-        if (!o->is_live || o->is_older)
+        if (!o->is_live || o->is_too_old)
             json_array_append_new(json_object_get(report, o->is_live ? "older" : "stopped"), json_string(o->id));
     }
     return report;
@@ -205,24 +189,6 @@ static void agreement_add(struct ox_agreement *a, const struct keeping *own, con
     a->kafka_bytes_min = limit_lower(a->kafka_bytes_min, bytes);
 }
 
-// A broker of 0.4.0 reads only what topics have stored for good, so that must cover the defaults of all newer ones.
-static void agreement_cover_oldest(struct ox_agreement *a, const struct defaults *d, const struct keeping *own)
-{
-    struct keeping most = *own;
-    bool has_oldest = false;
-    OX_MAP_EACH_OF(&d->others, const struct other, by_id, o) {
-        has_oldest |= o->cannot_follow;
-        if (o->cannot_follow || !o->is_known)
-            continue;
-        struct keeping theirs = other_values(d, o, own);
-        keeping_merge(&most, &theirs);
-    }
-    if (!has_oldest)
-        return;
-    a->kafka_ms_min = most.values[KEEPING_KAFKA_MS];
-    a->kafka_bytes_min = most.values[KEEPING_KAFKA_BYTES];
-}
-
 // The merged values can be a retention that no broker has: 60 minutes and 0 MiB on one, 0 minutes and 100 MiB on another.
 static struct ox_agreement defaults_compare(struct defaults *d)
 {
@@ -233,8 +199,7 @@ static struct ox_agreement defaults_compare(struct defaults *d)
     bool all_retain = keeping_retains(&own);
     d->applied = own;
     OX_MAP_EACH_OF(&d->others, const struct other, by_id, o) {
-        a.has_older |= o->is_older;
-        a.is_incomplete |= !o->is_known;
+        a.is_incomplete |= !o->is_known || o->is_too_old;
         if (!o->is_known)
             continue;
         struct keeping theirs = other_values(d, o, &own);
@@ -243,7 +208,6 @@ static struct ox_agreement defaults_compare(struct defaults *d)
         keeping_merge(&d->applied, &theirs);
     }
     a.retention_varies = keeping_retains(&d->applied) && !all_retain;
-    agreement_cover_oldest(&a, d, &own);
     a.report = report_new(d, &own);
     if (a.is_incomplete) // these two belong to no topic
         d->applied.values[KEEPING_KAFKA_OFFSETS] = d->applied.values[KEEPING_KAFKA_IDS] = INT32_MAX;
@@ -271,8 +235,7 @@ static void round_schedule(struct defaults *d)
     if (!json_equal(own, json_object_get(d->entries, defaults_self(d))))
         due_ns = 0;
     OX_MAP_EACH_OF(&d->others, const struct other, by_id, o) {
-        uint64_t ask_ns = o->is_known && !d->wants_answers ? d->ended_ns + ASK_NS : 0;
-        uint64_t next_ns = o->is_live && o->is_older ? ask_ns : other_expiry_ns(d, o);
+        uint64_t next_ns = other_expiry_ns(d, o);
         if (other_is_starting(d, o)) // the round ends with a new report
             next_ns = o->unknown_ns + START_NS;
         due_ns = OX_MIN(due_ns, next_ns);
@@ -293,8 +256,10 @@ static enum ox_err round_edit(struct ox_meta_update *u)
 {
     struct defaults *d = CONTAINER_OF(u, struct defaults, update);
     json_auto_t *before = ox_json_parse(u->value);
-    json_auto_t *after = json_is_object(before) ? json_copy(before) : json_object();
-    json_object_update(after, d->answers);
+    json_auto_t *after = json_is_object(before) ? json_deep_copy(before) : json_object();
+    // Stored by 0.6.0 for a broker before it. As long as the mark stays, that release keeps storing provisional values.
+    OX_JSON_MEMBERS(after, id, entry)
+        json_object_del(entry, "older");
     json_object_set_new(after, defaults_self(d), entry_new_own(d));
     OX_MAP_EACH_OF(&d->others, const struct other, by_id, o)
         if (other_expiry_ns(d, o) <= ox_now_ns(d->broker->loop))
@@ -313,43 +278,12 @@ static ox_step round_read(struct ox_seq *s)
 static ox_step round_write(struct ox_seq *s)
 {
     struct defaults *d = defaults_of(s);
+    if (d->broker->shard.state >= OX_SHARD_STOPPING)
+        return OX_FINISH(s, OX_E_SHUTDOWN);
     d->update = (struct ox_meta_update){.attempts_max = ATTEMPTS_MAX};
     ox_seq_bind(s, &d->update.op, "defaults.write");
     ox_meta_update(d->broker->shard.meta, &d->update, DEFAULTS_PATH, round_edit);
     return OX_WAIT(s, round_read); // a store that refuses writes must not suspend all deletion
-}
-
-static ox_step round_ask(struct ox_seq *s);
-
-static ox_step round_answered(struct ox_seq *s)
-{
-    struct defaults *d = defaults_of(s);
-    bool is_answered = !s->err && d->call.status == 200;
-    json_auto_t *settings = is_answered ? ox_json_parse(ox_buf_static(d->call.body.data, d->call.body.len)) : NULL;
-    struct keeping theirs;
-    if (keeping_decode(settings, &theirs))
-        json_object_set_new(d->answers, json_string_value(json_array_get(d->unasked, 0)), entry_new(&theirs, true));
-    json_array_remove(d->unasked, 0);
-    ox_http_call_fini(&d->call);
-    return OX_GOTO(s, round_ask);
-}
-
-static ox_step round_ask(struct ox_seq *s)
-{
-    struct defaults *d = defaults_of(s);
-    const struct ox_shard *sh = &d->broker->shard;
-    struct ox_broker_info broker;
-    while (json_array_size(d->unasked) &&
-           !ox_owners_find_broker(&sh->owners, json_string_value(json_array_get(d->unasked, 0)), &broker))
-        json_array_remove(d->unasked, 0);
-    if (sh->state >= OX_SHARD_STOPPING)
-        return OX_FINISH(s, OX_E_SHUTDOWN);
-    if (!json_array_size(d->unasked))
-        return OX_GOTO(s, round_write);
-    d->call = (struct ox_http_call){.timeout_ns = ANSWER_NS};
-    ox_seq_bind(s, &d->call.op, "defaults.ask");
-    ox_owners_http_call(&sh->owners, &broker, &d->call, "GET", SETTINGS_ROUTE, NULL);
-    return OX_WAIT(s, round_answered);
 }
 
 // Whatever a failed round has left undone makes the next one due.
@@ -357,8 +291,6 @@ static void round_done(struct ox_seq *s, enum ox_err err)
 {
     struct defaults *d = defaults_of(s);
     (void)err;
-    json_decref(d->unasked);
-    json_decref(d->answers);
     d->ended_ns = ox_now_ns(s->loop);
     defaults_review(d);
     if (d->first)
@@ -370,14 +302,8 @@ static void round_done(struct ox_seq *s, enum ox_err err)
 static void round_start(struct ox_timer *timer)
 {
     struct defaults *d = CONTAINER_OF(timer, struct defaults, timer);
-    d->unasked = json_array();
-    d->answers = json_object();
-    d->wants_answers = false;
-    OX_MAP_EACH_OF(&d->others, const struct other, by_id, o)
-        if (o->is_live && o->is_older)
-            json_array_append_new(d->unasked, json_string(o->id));
     shard_work_begin(&d->broker->shard);
-    ox_seq_start(&d->seq, timer->loop, "defaults.round", round_ask, round_done);
+    ox_seq_start(&d->seq, timer->loop, "defaults.round", round_write, round_done);
 }
 
 // ---- following changes
@@ -458,7 +384,6 @@ static void shard_changed(struct ox_shard_listener *listener)
     if (members == d->members)
         return;
     d->members = members;
-    d->wants_answers = true;
     defaults_review(d);
 }
 

@@ -2,9 +2,8 @@
 //
 // Each broker of a cluster stores its values (settings/keeping.h) in the node /oxbow/defaults:
 //
-//     {"HOST:PORT": {"settings": {"kafkaLogRetentionMs": "604800000", ...}, "older": true}, ...}
+//     {"HOST:PORT": {"settings": {"kafkaLogRetentionMs": "604800000", ...}}, ...}
 //
-// "older" marks a broker of a release before 0.6. The others ask it for its settings over REST, and store them for it.
 // An entry outlasts its broker, so that a restart changes nothing. A broker removes another's entry once it has itself
 // missed that broker for stoppedBrokerDefaultsSeconds. Unknown members are ignored, so a later release may add some.
 //

@@ -8,9 +8,6 @@
 #include "metastore/postgres/postgres.h"
 #include "oxbowd/broker.h"
 
-#define FIRST_VERSION_WITH_HEARTBEATS "0.4"
-#define FIRST_VERSION_WITH_MERGES "0.5"
-
 bool presence_all_since(const void *broker, const char *release)
 {
     const struct ox_ownership *ownership = ((const struct oxbowd *)broker)->ownership;
@@ -37,16 +34,13 @@ static uint64_t presence_directory(const struct backend *be)
 void presence_describe(struct ox_bucket_user *user, struct ox_bucket_user_info *info)
 {
     const struct backend *be = CONTAINER_OF(user, struct backend, presence);
-    const struct ox_ownership *ownership = be->broker->ownership;
     info->broker = be->broker->broker_id;
     info->restoring = be->restore != NULL;
     info->serving = be->broker->running;
-    info->all_merge = info->serving && !info->restoring && presence_all_since(be->broker, FIRST_VERSION_WITH_MERGES);
     if (!ox_meta_pg_is_url(be->metadata_url))
         return;
     OX_CLEANUP(ox_free_ptr)
     char *address = ox_meta_pg_url_dup_address(be->metadata_url);
     snprintf(info->address, sizeof info->address, "%s", address);
     info->directory = presence_directory(be);
-    info->all_beat = be->broker->running && ownership && presence_all_since(be->broker, FIRST_VERSION_WITH_HEARTBEATS);
 }

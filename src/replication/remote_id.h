@@ -1,7 +1,7 @@
 // remote_id.h - asks whether an Oxbow cluster's Kafka topic has the same id as the one here.
 //
 // Only a mirror gives two topics one id. Such a remote is the mirror's source, or has another copy of that source. This
-// recognises a source that has not told the mirror its name, such as one of release 0.3.0.
+// recognises a source that has not told the mirror its name.
 #ifndef REPLICATION_REMOTE_ID_H
 #define REPLICATION_REMOTE_ID_H
 

@@ -91,7 +91,7 @@ static ox_step preparation_call_pulsar(struct ox_seq *s)
     return OX_WAIT(s, preparation_called);
 }
 
-// Pulsar, Oxbow 0.3.0 and a broker without a Kafka listener lack the route, and a guest answers 409.
+// Pulsar and a broker without a Kafka listener lack the route, and a guest answers 409.
 // Any other failure must not lead to a topic without configs, which would keep less than this one.
 static ox_step preparation_configured(struct ox_seq *s)
 {

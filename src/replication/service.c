@@ -86,7 +86,7 @@ static struct replicated_topic *topic_attach(struct ox_topic *t)
     return rt;
 }
 
-// Earlier releases did not mark their policy events as local, so those are never sent.
+// Stored by earlier releases: policy events that are not marked as local. They are never sent.
 static void topic_add_cluster(struct ox_topic *t, const char *cluster)
 {
     struct replicated_topic *rt = topic_attach(t);

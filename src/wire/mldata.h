@@ -11,7 +11,7 @@
 //
 // Types 0 to 4 are Pulsar's (enum ox_compression). Type OX_RECORD_TYPE_GUARDED is ours: the message stands there as it is, and a broker
 // that is not Oxbow refuses the record instead of acting on what it does not understand. OX_RECORD_TYPE_GUARDED_ZSTD
-// is the same with zstd; releases up to 0.4.0 refuse it too.
+// is the same with zstd.
 #ifndef WIRE_MLDATA_H
 #define WIRE_MLDATA_H
 

@@ -76,7 +76,7 @@ struct ox_broker_entry {
     uint64_t timestamp_ms; // when the broker took it
     uint64_t index;        // of the entry's last message
     // Oxbow's own field 1000, usually empty. A stored record batch has no room for metadata, so one that came from
-    // another cluster has the MessageMetadata of its replicator here. Earlier releases skip the field.
+    // another cluster has the MessageMetadata of its replicator here.
     struct ox_buf origin;
 };
 

@@ -24,7 +24,6 @@ CALM = (
 )
 WATCHED = fixed_owners("the test reads the counters of a partition's owner")
 BY_ROWS = 'oxbow_fast_writes_entries_total{by="row"}'
-NO_WAY_BACK = "no longer go back to release 0.3.0"
 
 
 def status(broker):
@@ -84,7 +83,7 @@ def test_a_new_cluster_is_fast_and_is_switched_off_and_on_under_load(brokers, po
         assert_slow(second, load.advance)
         assert "No record depends on a row" in switch(first, "status")
         wait_for(lambda: count_rows(postgres, schema) == 0, "an empty table", DEADLINE, 0.1)
-        assert NO_WAY_BACK in switch(first, "on")
+        switch(first, "on")
         assert_fast(second, load.advance)
     assert_stored(brokers, load)
 

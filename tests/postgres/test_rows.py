@@ -245,24 +245,15 @@ def test_append_refuses_settings_that_no_check_has_seen(stores, postgres, link, 
 # ---- Installing
 
 
-def test_broker_of_release_0_3_0_prevents_the_installation_or_is_refused(stores, postgres, url, schema):
+def test_rows_need_the_installation_which_every_store_notices(stores, postgres, url, schema):
     store, other = stores.open(f"{url}&application_name={schema}"), stores.open(url)
-    attach = (  # as that release does after it has checked the format
-        f"SET search_path = {schema}; SET oxbow.restoring = 0",
-        "CALL oxbow_attach(0, -1, 0, 0, NULL, 77, 0, 1, 600000)",
-    )
-    postgres.sql(*attach)
     store.ok("configure", "on")
-    assert store.call("install") == "CONFLICT"
     assert {call(store, verb) for verb in ("append", "read", "last", "trim")} == {"UNSUPPORTED"}
     expect_advice(store, "not_installed")
     assert postgres.sql(f"SELECT version, {connections(schema)} FROM {schema}.oxbow_format") == "1|1"
-    postgres.sql(f"DELETE FROM {schema}.oxbow_sessions WHERE id = 77")
     store.ok("install")
     other.ok("get")
     assert [each.ok("installed") for each in (store, other, stores.open(url))] == ["1"] * 3
-    with pytest.raises(Exception, match="newer format"):
-        postgres.sql(*attach)
 
 
 def test_role_that_may_not_install_gets_its_rights_from_the_owner(stores, postgres, url, schema, role):

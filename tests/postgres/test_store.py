@@ -594,12 +594,6 @@ def test_dropped_tables_are_not_created_again(stores, postgres, url, schema, lin
 # ---- Recovery
 
 
-def attach_as_old_release(server, schema, timeout_ms=600_000):
-    """Starts the session 7 as release 0.3.0 does. Nobody renews it."""
-    settings = f"SET search_path = {schema}; SET oxbow.schema = {schema}; SET oxbow.restoring = 0"
-    server.sql(settings, f"CALL oxbow_attach(0, -1, 0, 0, NULL, 7, 0, 1, {timeout_ms})", user="oxbow")
-
-
 def leave_dead_session(stores, url):
     store = stores.open(url)
     store.ok("ephemeral", "/dead")
@@ -611,13 +605,11 @@ def leave_dead_session(stores, url):
 def test_evidence_and_recovery_after_a_promotion(stores, new_pair):
     """Each schema is a cluster with a dead store and a frozen one."""
     primary, standby = new_pair(synchronous=False)
-    modes = dict.fromkeys(("alone", "late", "mixed", "expired", "trusted", "excluded"), "evidence") | {"blind": "plain"}
+    modes = dict.fromkeys(("alone", "late", "trusted", "excluded"), "evidence") | {"blind": "plain"}
     urls = {name: primary.url(standby, schema=name) for name in modes}
     dead = {name: leave_dead_session(stores, url) for name, url in urls.items()}
     frozen = {name: stores.open(urls[name], mode=mode) for name, mode in modes.items()}
     waiting = stores.open(primary.url(standby))
-    for name in ("mixed", "expired"):
-        attach_as_old_release(primary, name)
     standby.catch_up(primary).pause_shipping()
     for name, store in frozen.items():
         if name in ("trusted", "excluded"):
@@ -650,17 +642,6 @@ def test_evidence_and_recovery_after_a_promotion(stores, new_pair):
     recovery = recover("blind", dead["blind"], "PROMOTED")
     wake("blind", "STALE")
     assert recovery.ok("recover", "trust") == "LOST"
-
-    wake("mixed", "CONNECTED")
-    recovery = recover("mixed", dead["mixed"], "PROMOTED mixed")
-    stores.open(urls["mixed"], predecessor=7)
-    frozen["mixed"].expect("STALE")
-    assert recovery.ok("recover", "inspect") == "LOST mixed"
-    recovery.ok("put", "/oxbow/restored")
-    assert recovery.ok("recover", "inspect") == "TRUSTED"
-
-    recover("expired", 7, "PROMOTED mixed")
-    wake("expired", "STALE")
 
     for name, action, doubt in (("trusted", "trust", "TRUSTED"), ("excluded", "exclude", "LOST")):
         recovery = recover(name, 0, "PROMOTED")
@@ -720,10 +701,10 @@ def test_only_the_owner_replaces_older_routines(stores, postgres, url, schema, r
     guest_url = postgres.url(user=f"{role}:secret", schema=schema)
     guest = stores.open(guest_url)
     guest.ok("put", "/a")
-    assert "routines of release 0.3.0" in guest.ok("warning")
+    assert "first edition of the routines" in guest.ok("warning")
     assert guest.call("recover", "inspect").startswith("UNSUPPORTED")
     stores.expect_refusal(guest_url, "CONFLICT", "as their owner", mode="recovering")
-    assert stores.open(url, mode="recovering").ok("recover", "inspect") == "TRUSTED mixed"
+    assert stores.open(url, mode="recovering").ok("recover", "inspect") == "TRUSTED"
     guest.expect_no_warning()
     assert stores.open(guest_url).ok("recover", "inspect") == "TRUSTED"
 

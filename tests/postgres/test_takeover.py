@@ -176,11 +176,10 @@ def test_restart_of_the_server_ends_only_the_session_of_a_dead_process(stores, p
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("change", ["connection = 1", "must_vouch = true"], ids=["release_0.3.0", "must_vouch"])
-def test_session_keeps_its_timeout(stores, postgres, url, schema, port, change):
+def test_session_that_must_vouch_keeps_its_timeout(stores, postgres, url, schema, port):
     store = port.register(stores.open(url))
     store.kill()
-    postgres.sql(f"UPDATE {schema}.oxbow_sessions SET {change}")
+    postgres.sql(f"UPDATE {schema}.oxbow_sessions SET must_vouch = true")
     observer = stores.open(url)
     wait_for_renewals(postgres, schema, observer, SURVEYS_OF_THE_LONG_WAIT)
     assert port.is_registered(observer)

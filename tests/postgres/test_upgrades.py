@@ -1,4 +1,6 @@
-"""Upgrades of the stored routines, and of the server."""
+"""Upgrades of the stored routines and of the server, and brokers of a release that is too old."""
+
+import json
 
 import pytest
 import test_fast_failover
@@ -7,9 +9,34 @@ from postgres import NEWEST
 from test_fast_writes import assert_fast
 from test_row_guards import let_ten_minutes_pass
 from test_rows import break_guard, call, expect_advice, open_writer
+from test_store import PATIENCE
+from waiting import wait_for
 
 stores, role = test_store.stores, test_store.role  # fixtures
 fast, proxy = test_fast_failover.fast, test_fast_failover.proxy
+
+
+def test_broker_refuses_to_join_an_old_release_until_that_has_stopped(brokers, stores, postgres, url, schema):
+    (first,) = brokers.start(1, "metadataStoreSessionTimeoutMillis=4000")
+    nodes = f"SELECT path, version FROM {schema}.oxbow_nodes ORDER BY path"
+    value = f"SELECT encode(value, 'escape') FROM {schema}.oxbow_nodes WHERE path = '/loadbalance/brokers/{first.id}'"
+    registration = json.loads(postgres.sql(value)) | {"brokerVersionString": "Oxbow 0.5.0"}
+    old, old_id = stores.open(url, timeout_ms=4000), "127.0.0.1:1"
+    word = json.dumps(registration, separators=(",", ":")).replace(" ", r"\u0020")
+    old.ok("ephemeral", f"/loadbalance/brokers/{old_id}", word)
+    wait_for(lambda: first.events("ownership.broker.too_old"), "the running broker reports it", PATIENCE)
+    assert first.must("GET", "ownership/defaults").json()["older"] == [old_id]
+    assert "its release is too old" in first.ctl("status", status=None).stdout
+    assert first.stop() == 0
+
+    before = postgres.sql(nodes)
+    refusal = first.refused_start()
+    assert f"{old_id} runs Oxbow 0.5.0" in refusal and "release by release" in refusal
+    assert postgres.sql(nodes) == before
+
+    old.kill()  # no session is left that could end its registration
+    assert first.start().events("oxbowd.registration.waiting")
+    assert first.must("GET", "brokers").json() == [first.id]
 
 
 def edit_routine(server, name, old, new):
@@ -36,22 +63,17 @@ def test_owner_replaces_the_routines_of_release_0_4_0_beside_another_role(stores
     other = open_writer(stores, limited, "check_failed")
     other.expect_warning("start one broker as their owner")
     assert stores.open(limited, mode="recovering").ok("recover", "inspect") == "TRUSTED"
-    assert stores.open(url, mode="recovering").ok("recover", "inspect") == "TRUSTED"  # and not "mixed"
+    assert stores.open(url, mode="recovering").ok("recover", "inspect") == "TRUSTED"
     other.expect_no_warning()
     expect_advice(other)
     assert call(other, "append", 1, 1, "a") == "OK"
 
 
-def test_restore_of_release_0_4_0_still_flags_a_promoted_server_when_it_connects(stores, postgres, url, schema):
+def test_restore_does_not_flag_a_promoted_server_when_it_connects(stores, postgres, url, schema):
     stores.open(url).close()
     postgres.sql(f"UPDATE {schema}.oxbow_head SET timeline = 0")
     stores.open(url, mode="restoring").close()
     assert postgres.sql(f"SELECT has_lost FROM {schema}.oxbow_head") == "f"
-    postgres.sql(
-        f"SET search_path = {schema}; SET oxbow.restoring = 1; SET oxbow.recovering = 0; SET oxbow.has_evidence = 0",
-        f"CALL oxbow_attach(0, -1, 0, 0, NULL, 77, 0, {2 << 48}, 600000)",
-    )
-    assert postgres.sql(f"SELECT has_lost FROM {schema}.oxbow_head") == "t"
 
 
 def test_guards_that_an_older_broker_installs_later_are_replaced(stores, postgres, url, schema):

@@ -126,14 +126,13 @@ export async function extendHistory(cluster: Cluster, history: History = {}): Pr
   return { ...history, ...Object.fromEntries(extended) };
 }
 
-/** Adds up the shares that the brokers have of each topic. One of an older release names partitions. */
+/** Adds up the shares that the brokers have of each topic. */
 function byTopic(shares: LoadSummary["busiest"]): LoadSummary["busiest"] {
   const topics = new Map<string, LoadSummary["busiest"][number]>();
   for (const share of shares) {
-    const name = share.name.replace(/-partition-\d+$/, "");
-    const sum = { ...share, name };
-    for (const figure of LOAD_FIGURES) sum[figure] += topics.get(name)?.[figure] ?? 0;
-    topics.set(name, sum);
+    const sum = { ...share };
+    for (const figure of LOAD_FIGURES) sum[figure] += topics.get(share.name)?.[figure] ?? 0;
+    topics.set(share.name, sum);
   }
   return [...topics.values()];
 }

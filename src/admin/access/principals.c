@@ -25,8 +25,6 @@ const char *access_principal_fault(const struct access_job *job, const char *use
         return "a user has only one principal, and a comma does not separate names";
     if (ox_auth_is_superuser(shard->auth, name) || ox_auth_is_proxy(shard->auth, name))
         return "a principal counts only for ACLs and quotas, so it cannot be in superUserRoles or proxyRoles";
-    if (!ox_shard_all_since(shard, OX_ACCESS_PRINCIPALS_RELEASE))
-        return "a principal needs release " OX_ACCESS_PRINCIPALS_RELEASE " on all brokers";
     return NULL;
 }
 

@@ -512,7 +512,6 @@ static bool pulsar_separates_stores(struct guest_side pulsar)
     return *url && !uris_match(configuration, local, true, true);
 }
 
-// A guest of release 0.3.0 does not report the setting.
 void guest_compare_transactions(struct guest_report *r, struct guest_side pulsar, struct guest_side guest, bool unused)
 {
     if (!side_meets(pulsar, TRANSACTIONS "=true"))

@@ -144,19 +144,16 @@ bool admin_bounds_find(const struct admin_bounds *b, const char *topic, int64_t 
 {
     OX_CLEANUP(ox_free_ptr)
     char *key = ox_asprintf("%s:%lld", topic, (long long)partition);
-    json_int_t start, end, at_time;
-    json_t *found = json_object_get(b->found, key), *expiring = json_array_get(found, 3);
-    json_t *records_end = json_array_get(found, 4);
-    if (json_unpack(found, "[III]", &start, &end, &at_time) != 0)
+    json_int_t start, end, at_time, expiring, records_end;
+    if (json_unpack(json_object_get(b->found, key), "[IIIII]", &start, &end, &at_time, &expiring, &records_end) != 0)
         return false;
-    *ret = (struct admin_bound){start, end, at_time, expiring ? json_integer_value(expiring) : -1,
-                                records_end ? json_integer_value(records_end) : end};
+    *ret = (struct admin_bound){start, end, at_time, expiring, records_end};
     return true;
 }
 
 int64_t admin_bound_expired(const struct admin_bound *bound, int64_t offset)
 {
-    return bound->expiring < 0 ? 0 : OX_MAX(OX_MIN(bound->start, bound->records_end) - offset, 0);
+    return OX_MAX(OX_MIN(bound->start, bound->records_end) - offset, 0);
 }
 
 bool admin_group_shares(const json_t *group)

@@ -18,7 +18,7 @@ struct admin_bounds {
 struct admin_bound {
     int64_t start, end;
     int64_t at_time;     // `end` if no record is that recent
-    int64_t expiring;    // as ox_partition_expiring_end; -1 from a leader of an earlier release
+    int64_t expiring;    // as ox_partition_expiring_end
     int64_t records_end; // as ox_partition_records_end
 };
 

@@ -467,7 +467,7 @@ static ox_step peer_start(struct ox_seq *s)
     if (!admin_body(job->r, &args))
         return OX_FINISH(s, OX_OK);
     job->bounds.only_here = true;
-    job->bounds.uses = !ox_json_true(args, "looks"); // release 0.3.0 does not say, and may ask for a reader
+    job->bounds.uses = !ox_json_true(args, "looks");
     job->bounds.timestamp = ox_json_int(args, "timestamp");
     json_object_update(job->bounds.topics, json_object_get(args, "topics"));
     if (strcmp(job->r->segments[job->r->count - 1], "kafka-groups") == 0)

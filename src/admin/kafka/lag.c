@@ -163,7 +163,7 @@ static void lag_add_expiry(struct admin_lag *lag, json_t *group)
         struct admin_bound bound;
         bool found = admin_bounds_find(&lag->bounds, ox_json_text(row, "topic"), ox_json_int(row, "partition"), &bound);
         lag->has_gaps |= !found;
-        if (!found || bound.expiring < 0) {
+        if (!found) {
             complete = false;
             continue;
         }

@@ -1,6 +1,6 @@
 // tier.h - passes Pulsar's offload thresholds on to the cold tier, at the moment when they are set or removed.
 //
-// The tier never reads the stored policies, so a value that an earlier release has stored moves nothing.
+// The tier never reads the stored policies, so a value in them moves nothing.
 #ifndef ADMIN_REST_TIER_H
 #define ADMIN_REST_TIER_H
 

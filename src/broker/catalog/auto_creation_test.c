@@ -48,7 +48,7 @@ static enum ox_err grow(struct rig *r, const char *topic, uint32_t partitions, b
     return rig_wait(r, &op.op);
 }
 
-// Earlier releases create a topic like this for any client. It gets one message.
+// Stored by earlier releases: a topic that they created like this for any client. It gets one message.
 static void create_plain(struct rig *r, const char *topic)
 {
     struct ox_topic *t = rig_topic(r, topic);

@@ -10,7 +10,6 @@
 
 #define INTENTS_PATH "/oxbow/intents"
 #define INTENT_RESTORED_PATH "/oxbow/restored" // every restore gives it a new value
-#define INTENT_FIRST_RELEASE "0.6"
 
 // It owns its strings. Zeroed memory is an empty record.
 struct intent_record {
@@ -93,7 +92,6 @@ struct intent_facts {
     bool is_marked;       // the topic's node has the intent's id and version
     const char *restored; // as in the record, but now
     bool is_guest;
-    bool has_older_brokers;
 };
 struct intent_verdict {
     enum intent_action {

@@ -41,11 +41,7 @@ static struct intent_verdict deletion_judge(const struct intent_record *r, const
         return verdict_report("it was not finished within an hour");
     if (f->is_guest)
         return verdict_report("the brokers are guests of a Pulsar cluster");
-    if (r->deletion.decided)
-        return (struct intent_verdict){INTENT_FINISH, NULL};
-    // An older broker that repeats the deletion removes partitions without noting its decision.
-    return f->has_older_brokers ? verdict_report("a broker has an older release")
-                                : (struct intent_verdict){INTENT_UNDO, NULL};
+    return (struct intent_verdict){r->deletion.decided ? INTENT_FINISH : INTENT_UNDO, NULL};
 }
 
 struct intent_verdict intent_judge(const struct intent_record *r, const struct intent_facts *f)
@@ -141,7 +137,6 @@ static ox_step review_act(struct review *v, struct intent_facts facts, uint32_t 
     const struct ox_shard *sh = v->all->shard;
     facts.now_ms = ox_wall_ms(sh->loop);
     facts.is_guest = sh->owners.guest;
-    facts.has_older_brokers = !ox_shard_all_since(sh, INTENT_FIRST_RELEASE);
     struct intent_verdict verdict = intent_judge(&v->intent->record, &facts);
     v->seq.err = OX_OK;
     switch (verdict.action) {

@@ -359,7 +359,7 @@ static void keep_intent(void *ctx, const char *path, struct ox_buf value)
     ox_kv_set(ctx, path, text);
 }
 
-// The new node is marked and has the old one's version, as after a refusal by a broker of release 0.5.0.
+// Stored by 0.5.0 after a refusal: the new node is marked and has the old one's version.
 static void test_an_intent_spares_a_later_topic_of_its_name(void **state)
 {
     struct world *w = *state;
@@ -461,26 +461,6 @@ static void test_a_guest_finishes_nothing(void **state)
     expect_left(w, "no broker will resume it");
 }
 
-static bool has_older_brokers(const void *ctx, const char *release)
-{
-    (void)ctx, (void)release;
-    return false;
-}
-
-static void test_a_deletion_beside_older_brokers_is_only_named(void **state)
-{
-    struct world *w = *state;
-    w->rig.shard.releases.all_since = has_older_brokers;
-    crash_deleting(w, "partitions.after_delete", true);
-    rig_restart(&w->rig);
-    expect_left(w, "no broker will resume it");
-    create(w);
-    crash_deleting(w, "partitions.after_mark", false);
-    rig_restart(&w->rig);
-    w->rig.shard.releases.all_since = has_older_brokers;
-    expect_left(w, "older release");
-}
-
 // ---- other changes
 
 static void attempt(struct world *w, enum ox_intent_outcome outcome)
@@ -555,7 +535,6 @@ int main(void)
         TEST(test_an_old_deletion_is_left),
         TEST(test_a_broker_without_its_lease_waits),
         TEST(test_a_guest_finishes_nothing),
-        TEST(test_a_deletion_beside_older_brokers_is_only_named),
         TEST(test_a_partial_change_is_named_until_it_is_whole_or_a_week_old),
         TEST(test_a_review_reads_no_topic_and_a_listing_reads_many_at_once),
     };

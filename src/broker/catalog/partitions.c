@@ -873,12 +873,12 @@ static ox_step delete_coordinators_checked(struct ox_seq *s)
     return delete_survey(delete_of(s));
 }
 
-// A new mark gets an intent only if every broker respects that. Pulsar's brokers do not.
+// A guest stores no intent, because Pulsar's brokers would not respect it.
 static void delete_prepare_intent(struct ox_partitions_delete *p, const char *restored)
 {
     struct ox_shard *sh = p->shard;
     uint64_t id = p->marked ? ox_partitions_deletion(p->get.value) : ox_loop_random(sh->loop) >> 1;
-    if (!id || sh->owners.guest || (!p->marked && !ox_shard_all_since(sh, INTENT_FIRST_RELEASE)))
+    if (!id || sh->owners.guest)
         return;
     p->intent = intent_alloc(sh, id);
     p->intent->record = (struct intent_record){.change = ox_asprintf("the deletion of %s", p->name.full),

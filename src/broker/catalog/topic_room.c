@@ -169,8 +169,8 @@ static bool admission_is_reserved(const struct ox_topic *t)
     return ox_topic_name_is_internal(&t->name) && !t->impl->partitions;
 }
 
-// A topic that exists always loads. That spares a listing of its namespace, and one that an earlier version let a client
-// create can still be read and deleted.
+// A topic that exists always loads, which spares a listing of its namespace.
+// Stored by earlier releases: topics that no client could create today. They can still be read and deleted.
 static void admission_found(struct ox_op *op)
 {
     struct admission *a = CONTAINER_OF(op, struct admission, node.op);

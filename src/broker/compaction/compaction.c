@@ -277,7 +277,7 @@ static enum ox_err compaction_begin(struct ox_topic *t, struct ox_op *op, bool p
 {
     if (!t->ml)
         return OX_E_UNSUPPORTED;
-    // A state log has no keys. A cursor that an earlier version created must keep moving, or the log is never trimmed.
+    // Stored by earlier releases: a cursor on a state log, which has no keys. It must move, or the log is never trimmed.
     if (ox_topic_name_is_state_log(&t->name) && !ox_cursor_find(t->ml, COMPACTION_CURSOR))
         return OX_E_NOT_ALLOWED;
     struct ox_compaction *c = compaction_get(t);

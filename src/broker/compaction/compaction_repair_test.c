@@ -18,7 +18,7 @@ static struct ox_buf node_read(struct world *w)
     return get.value;
 }
 
-// Older brokers store no properties in the node, and a position from before the cursor ledger was started.
+// Stored by earlier releases: no properties in the node, and a position from before the cursor ledger was started.
 static void node_make_old(struct world *w, struct ox_pos position)
 {
     struct ox_arena arena;

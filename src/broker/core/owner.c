@@ -67,7 +67,6 @@ struct ox_broker_info ox_owners_self(const struct ox_owners *o)
         .kafka_peer = o->kafka_peer,
         .kafka_listeners = o->kafka_listeners,
         .any_address = o->any_address,
-        .knows_origins = true,
         .zone = o->zone,
     };
 }
@@ -75,15 +74,6 @@ struct ox_broker_info ox_owners_self(const struct ox_owners *o)
 bool ox_owners_broker_at(const struct ox_owners *o, size_t index, struct ox_broker_info *ret)
 {
     return o->ops->broker_at(o, index, ret);
-}
-
-bool ox_owners_know_origins(const struct ox_owners *o)
-{
-    struct ox_broker_info broker;
-    for (size_t i = 0; ox_owners_broker_at(o, i, &broker); i++)
-        if (!broker.knows_origins)
-            return false;
-    return !o->guest;
 }
 
 bool ox_owners_find_broker(const struct ox_owners *o, const char *id, struct ox_broker_info *ret)

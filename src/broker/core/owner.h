@@ -24,8 +24,7 @@ struct ox_tls_addresses {
     const char *kafka_address; // "HOST:PORT"
 };
 
-// Where other brokers call a broker's Kafka ports, as "HOST:PORT". Each is NULL if that port is off, or if the broker's
-// release does not publish it.
+// Where other brokers call a broker's Kafka ports, as "HOST:PORT". Each is NULL if that port is off.
 struct ox_kafka_peer_addresses {
     const char *plain, *tls;
 };
@@ -45,15 +44,13 @@ struct ox_broker_info {
     int32_t kafka_node_id;         // valid with kafka_address
     struct ox_tls_addresses tls;   // where a plain port is off, the address above repeats this one
     struct ox_kafka_peer_addresses kafka_peer;
-    // "NAME://HOST:PORT,...", for Kafka clients; an empty HOST is like `any_address`. NULL without a Kafka listener, and
-    // for a release that publishes only the addresses above.
+    // "NAME://HOST:PORT,...", for Kafka clients; an empty HOST is like `any_address`. NULL without a Kafka listener.
     const char *kafka_listeners;
     // It listens on all addresses and has no advertisedAddress. Its URLs name a loopback address, so every broker of
     // its cluster is on one machine, and a client is told the address at which it has reached that machine.
     bool any_address;
-    bool knows_origins; // it recognises a record batch that came from another cluster; release 0.3.0 does not
-    bool cut_off;       // from ox_owners_broker_at: it cannot be reached, and it or this broker has yielded its bundles
-    const char *zone;   // brokerZone, or NULL
+    bool cut_off;     // from ox_owners_broker_at: it cannot be reached, and it or this broker has yielded its bundles
+    const char *zone; // brokerZone, or NULL
 };
 
 enum ox_owner_state {
@@ -142,8 +139,6 @@ struct ox_broker_info ox_owners_self(const struct ox_owners *o);
 bool ox_owners_broker_at(const struct ox_owners *o, size_t index, struct ox_broker_info *ret) OX_CHECKED;
 // The live broker with this id. False if there is none.
 bool ox_owners_find_broker(const struct ox_owners *o, const char *id, struct ox_broker_info *ret) OX_CHECKED;
-// True if every broker that may serve a topic next has `knows_origins`.
-bool ox_owners_know_origins(const struct ox_owners *o);
 // The leader. False while there is none.
 bool ox_owners_leader(const struct ox_owners *o, struct ox_broker_info *ret) OX_CHECKED;
 // Sends a request to a broker's HTTP or HTTPS port with this broker's credentials, like ox_http_call. `target` is the

@@ -25,7 +25,6 @@ enum policy_doubt {
     DOUBT_LOG = 2,           // the log of topic policies could not be read to its end
     DOUBT_MANY_TOPICS = 4,   // events were lost or name no topic, or too many topics are in doubt to list them
     DOUBT_EVENT = 8,         // of one topic: its last event could not be applied
-    DOUBT_GLOBAL_EVENT = 16, // of one topic, between brokers: it has global policies, which one of them ignores
     DOUBT_VALUE = 32,        // a policy of the namespace has a value that cannot be understood
 };
 

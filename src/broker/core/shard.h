@@ -138,7 +138,7 @@ struct ox_shard {
     struct shard_stats_part stats;
 };
 
-// True if every live broker has at least a release such as "0.6". A new stored format or rule must wait for that.
+// True if every live broker has at least a release such as "1.2". A new stored format or rule must wait for that.
 static inline bool ox_shard_all_since(const struct ox_shard *sh, const char *release)
 {
     return !sh->releases.all_since || sh->releases.all_since(sh->releases.ctx, release);

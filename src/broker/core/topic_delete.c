@@ -46,7 +46,7 @@ static void deletion_revoked(struct ox_op *op)
     deletion_finish(CONTAINER_OF(op, struct deletion, close), op->err);
 }
 
-// Earlier versions let clients take the names of state logs. Such a topic may be deleted: the broker never uses the name
+// Stored by earlier releases: a topic with a state log's name. It may be deleted, because the broker never uses the name
 // without a partition, and marks a partition before it writes to it. t is NULL if the topic could not be loaded.
 static bool deletion_is_reserved(const struct deletion *d, const struct ox_topic *t)
 {

@@ -13,7 +13,7 @@ enum ox_err ox_partitions_decode(struct ox_buf node, uint32_t *ret_count, bool *
 struct ox_buf ox_partitions_encode(struct ox_buf before, uint32_t count, bool deleted);
 // The node, marked as being deleted by the intent with this id, which is below 2^63. The caller owns it.
 struct ox_buf ox_partitions_encode_deletion(struct ox_buf before, uint64_t intent);
-// The id of that intent. It is 0 if the mark has none, as when Pulsar or a release before 0.6 has set it.
+// The id of that intent. Stored by Pulsar, and by 0.5.0 and earlier: a mark without an id, which gives 0.
 uint64_t ox_partitions_deletion(struct ox_buf node);
 
 #define OX_LONE_PARTITION_TEXT \

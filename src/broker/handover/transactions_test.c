@@ -304,7 +304,7 @@ static void test_a_transaction_whose_end_was_given_up_waits_for_a_decision(void 
     expect(r, "ab");
 }
 
-// Only the list knows that 7 is aborted. The topic stays unmarked, so release 0.3.0 can load it again.
+// Only the list knows that 7 is aborted. The topic stays unmarked.
 static void test_the_list_of_an_earlier_release_is_continued(void **state)
 {
     struct rig *r = *state;

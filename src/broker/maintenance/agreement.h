@@ -8,11 +8,10 @@
 #include "broker/core/shard.h"
 
 struct ox_agreement {
-    bool is_incomplete;    // some broker's defaults are unknown, so no policy deletes
-    bool has_older;        // some broker has a release that applies only its own defaults
+    bool is_incomplete;    // some broker's defaults are unknown, or its release is too old, so no policy deletes
     bool retention_varies; // a default retention for Pulsar applies, but some broker has none
     bool kafka_differs;    // kafkaLogRetentionMs or kafkaLogRetentionBytes differs
-    int64_t kafka_ms_min;  // then what topics store for good: usually the lowest of each
+    int64_t kafka_ms_min;  // then what topics store: the lowest of each
     int64_t kafka_bytes_min;
     struct json_t *report; // borrowed: the answer of GET /admin/v2/ownership/defaults, or NULL
 };

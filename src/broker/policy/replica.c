@@ -3,13 +3,12 @@
 //     {"next": [LEDGER, ENTRY], "complete": BOOL, "manyDoubts": BOOL, "doubts": {TOPIC: BITS}, "topics": {TOPIC: ...}}
 //
 // "next" is the first event that is not included. Unless the answer is complete, "topics" has only recent changes, with
-// null for a removal. A request names its "namespace" and the log's "partition". A broker whose request lacks "global"
-// cannot apply global policies, so it gets a doubt about each topic that has some.
+// null for a removal. A request names its "namespace" and the log's "partition". It also has "global": true,
+// without which release 0.6.0 answers with a doubt about each topic that has global policies.
 #include "broker/policy/replica.h"
 
 #include "base/encoding/json.h"
 #include "base/mem.h"
-#include "broker/format/policy_event.h"
 
 #define RECENT_TOPICS_MAX 64
 #define SIGNAL_RETRY_NS (500 * OX_MS)
@@ -104,23 +103,21 @@ json_t *replica_request(const struct topic_events *e)
 }
 
 // json_object_set refuses a name that is not UTF-8. An event may hold one, but no topic has it.
-static json_t *export_doubts(const struct topic_events *e, json_t *keys, bool knows_global)
+static json_t *export_doubts(const struct topic_events *e, json_t *keys)
 {
     json_t *doubts = json_object();
     OX_JSON_MEMBERS(keys, key, value) {
         json_t *doubt = json_object_get(e->scope->topic_doubts, key);
         if (doubt)
             json_object_set(doubts, key, doubt);
-        if (!knows_global && policy_key_topic(key) != key)
-            json_object_set_new(doubts, policy_key_topic(key), json_integer(DOUBT_GLOBAL_EVENT));
     }
     return doubts;
 }
 
-static json_t *export_from(const struct topic_events *e, struct ox_pos from, bool knows_global)
+static json_t *export_from(const struct topic_events *e, struct ox_pos from)
 {
     bool complete = ox_pos_equal(from, OX_POS_EARLIEST) || ox_pos_cmp(from, e->recent_from) < 0;
-    bool needs_keys = complete || !knows_global || json_object_size(e->scope->topic_doubts) > 0;
+    bool needs_keys = complete || json_object_size(e->scope->topic_doubts) > 0;
     json_auto_t *keys = needs_keys ? topic_events_keys(e) : json_object();
     json_t *changed = complete ? keys : e->recent;
     json_t *topics = json_object();
@@ -128,14 +125,14 @@ static json_t *export_from(const struct topic_events *e, struct ox_pos from, boo
         json_t *own = scope_own(e->scope, key);
         json_object_set(topics, key, own ? own : json_null());
     }
-    json_t *doubts = export_doubts(e, keys, knows_global);
+    json_t *doubts = export_doubts(e, keys);
     return json_pack("{s:o, s:b, s:b, s:o, s:o}", "next", position_json(e->next), "complete", complete, "manyDoubts",
                      e->doubts_all, "doubts", doubts, "topics", topics);
 }
 
 json_t *replica_offer(const struct topic_events *e)
 {
-    json_t *offer = export_from(e, OX_POS_EARLIEST, true);
+    json_t *offer = export_from(e, OX_POS_EARLIEST);
     json_object_set_new(offer, "namespace", json_string(e->scope->ns));
     json_object_set_new(offer, "partition", json_integer(e->name.partition));
     return offer;
@@ -151,7 +148,7 @@ struct serving {
 static void serving_run(struct ox_topic_policies_update *u, struct ox_op *op)
 {
     const struct serving *v = CONTAINER_OF(u, struct serving, update);
-    *v->ret = export_from(u->log, replica_next(v->request), ox_json_true(v->request, "global"));
+    *v->ret = export_from(u->log, replica_next(v->request));
     ox_op_complete(op, OX_OK);
 }
 

@@ -1,6 +1,6 @@
 // rewrite.h - checkpoints of a policy log: all policies are appended again, so that a load can skip the earlier events.
 //
-// The repeated events are ordinary ones and nothing is trimmed, so Pulsar and earlier releases read the same policies
+// The repeated events are ordinary ones and nothing is trimmed, so Pulsar reads the same policies
 // from the whole log. The log's property "oxbow.policies" is set last. It is a JSON object:
 //
 // | member   | meaning                                                                              |

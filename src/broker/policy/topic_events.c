@@ -54,7 +54,7 @@ void topic_events_sweep(struct topic_events *e)
 {
     OX_JSON_MEMBERS(e->unconfirmed, key, value) {
         scope_set_own(e->scope, key, NULL);
-        scope_doubt_topic(e->scope, key, DOUBT_EVENT | DOUBT_GLOBAL_EVENT, false);
+        scope_doubt_topic(e->scope, key, DOUBT_EVENT, false);
     }
     if (json_object_size(e->unconfirmed) > 0)
         replica_forget(e);

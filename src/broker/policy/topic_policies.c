@@ -228,7 +228,6 @@ static ox_step update_events_got(struct ox_seq *s)
 {
     struct ox_topic_policies_update *u = update_of(s);
     if (s->err == OX_E_NOT_OWNER && !u->change && !u->only_here) {
-        // An older broker refuses an unknown name. It would ignore an argument, and remove the local policies.
         const char *request = u->global ? "remove-global-topic-policies" : "remove-topic-policies";
         ox_seq_bind(s, &u->peers.op, "topic.policies.forward");
         ox_peer_call_owner(u->shard, &u->peers, &u->log->name, request, json_pack("{s:s}", "topic", u->name.full));

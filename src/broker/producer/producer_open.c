@@ -186,11 +186,11 @@ static ox_step opening_expected(struct ox_seq *s)
     return o->topic->state == OX_TOPIC_OPEN ? opening_subscription(o) : OX_FINISH(s, OX_E_TOPIC_FENCED);
 }
 
-// A broker that does not know a batch's origin would replicate it back. While one runs, replicators convert batches.
+// Pulsar does not know a batch's origin, and would replicate it back. So replicators convert batches for a guest.
 static ox_step opening_expect_batches(struct ox_producer_open *o)
 {
     struct ox_topic *t = o->topic;
-    if (!o->offers_batches || !t->ml || !t->shard->extension || !ox_owners_know_origins(&t->shard->owners))
+    if (!o->offers_batches || !t->ml || !t->shard->extension || t->shard->owners.guest)
         return opening_subscription(o);
     ox_seq_bind(&o->seq, &o->probe, "producer.batches");
     t->shard->extension->expect_batches(t, &o->probe);

@@ -240,7 +240,7 @@ static void test_nothing_is_stored_before_the_mark(void **state)
     assert_int_equal(w->topic->ml->total_entries, 1);
 }
 
-// Release 0.3.0 parses the stored value with the same function.
+// A release without transactions parses the stored value with the same function.
 static void test_the_stored_gaps_stop_older_releases(void **state)
 {
     struct world *w = *state;

@@ -111,7 +111,7 @@ void schemas_register_avro(struct ox_topic *events, struct ox_op *op, const stru
 
 // ---- hooks
 
-// Oxbow 0.1 wrote events that cite version 0 without storing it.
+// Stored by 0.1.0: events that cite version 0, although that version was never stored.
 static void schemas_topic_opened(struct ox_topic *t)
 {
     if (t->ml && t->ml->total_entries > 0 && t->name.partition < 0 && policy_events_is_log(&t->name))

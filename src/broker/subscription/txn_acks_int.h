@@ -49,8 +49,8 @@ extern const struct ox_topic_hooks txn_acks_hooks;
 
 // The state of an OPEN subscription that has a cursor. The first call creates it, without any I/O.
 struct txn_acks *txn_acks_get(struct ox_subscription *s);
-// True if an earlier release has served the topic, and it has no mark yet. Such a release left Pulsar's pending-ack
-// logs as they were at a seek or an unsubscribe, so their commits must not be replayed.
+// Stored by 0.3.0 and earlier: true if such a release has served the topic, and it has no mark yet. It left Pulsar's
+// pending-ack logs as they were at a seek or an unsubscribe, so their commits must not be replayed.
 bool txn_acks_were_ignored(const struct ox_topic *t);
 // Writes the topic's record, which then has the mark for transactions. It fails if another broker has opened the topic.
 void txn_acks_prove_ownership(struct ox_topic *t, struct ox_op *op);

@@ -6,8 +6,7 @@
 //
 // A user's *principal* is a second name by which ACLs and quotas know every client that has the user's name.
 // It is independent of the credentials, so deleting or replacing those lifts no DENY. Only a node with a principal has
-// version 1. Release 0.5 takes that for damage, so it does not overwrite it, and refuses its users. If the node
-// has the ACLs of User:*, that is everybody but superusers.
+// version 1.
 #ifndef KAFKA_ACL_STORE_H
 #define KAFKA_ACL_STORE_H
 
@@ -19,7 +18,6 @@
 
 #define OX_ACCESS_NODES 16u
 #define OX_ACCESS_ANY_MECHANISM 0
-#define OX_ACCESS_PRINCIPALS_RELEASE "0.6" // the first that reads version 1
 
 struct ox_access {
     struct ox_auth_acls acls; // public: set `match` before ox_access_open

@@ -188,8 +188,6 @@ static const char *change_check_ops(struct ox_kafka_request *r, const struct cha
         const char *wrong = seen[q.key]  ? "is given twice"
                             : op->remove ? NULL
                                          : ox_quota_check_rate((enum ox_quota_key)q.key, op->value);
-        if (!wrong && !op->remove)
-            wrong = ox_quotas_check_brokers(r->server, (enum ox_quota_key)q.key);
         if (wrong)
             return ox_kafka_printf(r, "The quota %s %s.", op->key, wrong);
         seen[q.key] = true;

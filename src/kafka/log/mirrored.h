@@ -80,8 +80,8 @@ void ox_partition_find_cut(struct ox_partition *p, struct ox_op *op, struct ox_p
 // Errors: BUSY (a compaction runs), TOPIC_FENCED, those of the stores.
 void ox_partition_truncate(struct ox_partition *p, struct ox_op *op, int64_t offset);
 
-// What is stored of a partition's truncations: these numbers in decimal, separated by spaces. Release 0.2.0 reads and
-// writes only the first. A truncation that has failed at its last step may count too.
+// What is stored of a partition's truncations: these numbers in decimal, separated by spaces. A truncation that has
+// failed at its last step may count too. Stored by 0.2.0: only the first number.
 struct ox_partition_last_cut {
     int64_t end;         // the highest that the log has had before one of them, or 0
     int64_t offset;      // of the last one

@@ -54,11 +54,6 @@ enum ox_err ox_quotas_get(const struct ox_kafka *k, const struct oxk_quota_recor
 
 // ---- changes
 
-const char *ox_quotas_check_brokers(const struct ox_kafka *k, enum ox_quota_key key)
-{
-    return ox_quota_counts_bytes(key) || ox_shard_all_since(k->shard, "0.6") ? NULL : "needs release 0.6 on all brokers";
-}
-
 static enum ox_err edit_change(struct ox_meta_update *u)
 {
     const struct ox_quota_edit *e = CONTAINER_OF(u, struct ox_quota_edit, update);

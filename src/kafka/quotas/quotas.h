@@ -14,9 +14,6 @@ extern const struct ox_kafka_service ox_kafka_quotas_service;
 // Errors: those of ox_quotas_decode. The last quotas that could be read then stay in force.
 enum ox_err ox_quotas_get(const struct ox_kafka *k, const struct oxk_quota_record **ret) OX_CHECKED;
 
-// NULL if all brokers can read a quota with this key, else a static phrase that says what it needs.
-const char *ox_quotas_check_brokers(const struct ox_kafka *k, enum ox_quota_key key);
-
 // An atomic change, as ox_quotas_merge makes it. When it is done, this broker enforces the result.
 // Errors: TOO_BIG, SHUTDOWN, those of ox_quotas_decode and of the metadata store.
 struct ox_quota_edit {

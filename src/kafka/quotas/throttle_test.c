@@ -346,26 +346,15 @@ static void test_topics_are_created_at_the_mutation_rate_after_a_burst(void **st
     assert_int_equal(response->throttle_time_ms, 0);
 }
 
-static bool all_since_0_5(const void *ctx, const char *release)
-{
-    (void)ctx;
-    return strcmp(release, "0.6") < 0;
-}
-
-static void test_the_new_format_waits_for_all_brokers_and_ends_with_its_quota(void **state)
+static void test_format_1_lasts_only_as_long_as_a_quota_needs_it(void **state)
 {
     struct kafka_world *w = *state;
-    w->rig.shard.releases.all_since = all_since_0_5;
-    assert_int_equal(quota_set(w, OX_QUOTA_TIME, 5), OX_KAFKA_INVALID_REQUEST);
-    assert_int_equal(quota_set(w, OX_QUOTA_MUTATION, 5), OX_KAFKA_INVALID_REQUEST);
     assert_int_equal(quota_set(w, OX_QUOTA_PRODUCE, RATE), OX_KAFKA_NONE);
-    w->rig.shard.releases.all_since = NULL;
     assert_int_equal(quota_set(w, OX_QUOTA_MUTATION, 2.5), OX_KAFKA_NONE);
     assert_int_equal(w->kafka.quotas->record.version, 1);
     assert_int_equal(quota_set(w, OX_QUOTA_MUTATION, 0), OX_KAFKA_NONE);
     assert_int_equal(quota_set(w, OX_QUOTA_TIME, 2.5), OX_KAFKA_NONE);
     assert_int_equal(w->kafka.quotas->record.version, 1);
-    w->rig.shard.releases.all_since = all_since_0_5;
     assert_int_equal(quota_set(w, OX_QUOTA_TIME, 0), OX_KAFKA_NONE);
     assert_int_equal(w->kafka.quotas->record.version, 0);
 }
@@ -403,7 +392,7 @@ int main(void)
         TEST(test_an_unreadable_node_is_not_overwritten_and_the_last_quotas_stay),
         TEST(test_requests_get_their_percentage_of_the_time),
         TEST(test_topics_are_created_at_the_mutation_rate_after_a_burst),
-        TEST(test_the_new_format_waits_for_all_brokers_and_ends_with_its_quota),
+        TEST(test_format_1_lasts_only_as_long_as_a_quota_needs_it),
         cmocka_unit_test(test_usage_names_the_busiest_user_and_client_and_forgets_them),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -34,7 +34,7 @@ bool view_knows_all_ids(const struct view *v)
     return is_complete && ox_json_int(v->state, "history") == view_history(v);
 }
 
-// Only a state record of release 0.4.0 lacks the member.
+// Stored by 0.4.0: a state record without the member.
 json_int_t view_inherited_below(const struct view *v)
 {
     json_int_t highest = ox_json_int_or(v->state, "highestId", -1);

@@ -59,7 +59,6 @@ bool message_decode(struct message *m, const json_t *args)
         ox_free(key);
         ox_free(value);
     }
-    m->is_bare = ox_json_true(args, "bare");
     m->call = ox_json_text(args, "call");
     m->request = (struct ox_registry_request){.method = ox_json_text(args, "method"),
                                               .segments = (const char *const *)m->segments,

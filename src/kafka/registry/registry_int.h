@@ -111,7 +111,7 @@ void view_follow(struct view *v);
 // append.c
 // True if the log is known to show every id that was ever given out.
 bool view_knows_all_ids(const struct view *v);
-// The id below which release 0.4.0 is known to have served all schemas, or 0.
+// Stored by 0.4.0: the id below which that release is known to have served all schemas, or 0.
 json_int_t view_inherited_below(const struct view *v);
 // The answer of a recent deletion by this call, or NULL. Borrowed until the next append.
 const char *view_find_deletion(const struct view *v, const char *call);
@@ -139,7 +139,6 @@ json_t *status_answer(const struct ox_registry *registry, const struct view *v, 
 struct message {
     struct ox_registry_request request;
     const char *call; // random, and the same when the call is repeated
-    bool is_bare;     // the body alone may be the result for the status 200; release 0.4.0 does not allow that
     char *segments[MESSAGE_SEGMENTS_MAX];
     struct ox_kv query;
     struct ox_str body;

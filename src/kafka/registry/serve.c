@@ -312,11 +312,6 @@ static ox_step request_decide_api(struct request *r, enum view_role role)
     ox_catalog_free(empty);
     if (o->next == OX_REGISTRY_WORK)
         return request_work(r, o->is_check);
-    if (o->next == OX_REGISTRY_APPEND && o->needs_release && !ox_shard_all_since(r->registry->shard, o->needs_release))
-        return request_end(r, message_error(REGISTRY_REFUSED,
-                                            "a broker is older than release %s and would ignore this change; "
-                                            "upgrade all brokers first",
-                                            o->needs_release));
     return o->next == OX_REGISTRY_APPEND ? request_write(r, o) : request_conclude(r, o, role);
 }
 
@@ -410,7 +405,7 @@ static ox_step request_begin(struct ox_seq *s)
     struct request *r = request_of(s);
     OX_CLEANUP(ox_str_fini)
     struct ox_str found = {0};
-    if (r->message.is_bare && lookup_serve(r->registry, &r->message.request, &found))
+    if (lookup_serve(r->registry, &r->message.request, &found))
         return request_end(r, json_stringn_nocheck(found.data, found.len));
     if (!r->registry->server->port)
         return request_end(r, message_error(REGISTRY_UNAVAILABLE,
@@ -457,15 +452,6 @@ static void request_serve(void *context, struct ox_peer_request *caller, const j
     struct ox_registry *registry = ox_registry_find(sh);
     if (!registry || sh->state != OX_SHARD_RUNNING) {
         ox_op_finish(&caller->op, OX_E_SHUTDOWN);
-        return;
-    }
-    // Release 0.4.0 sends look-ups in batches. It repeats each one alone whose result is null.
-    size_t batched = json_array_size(json_object_get(args, "lookUps"));
-    if (batched) {
-        caller->result = json_array();
-        while (batched--)
-            json_array_append_new(caller->result, json_null());
-        ox_op_finish(&caller->op, OX_OK);
         return;
     }
     struct request *r = ox_malloc(sizeof *r);

@@ -393,19 +393,6 @@ static void test_a_replaced_owner_does_not_say_absent(void **state)
     (void)finish(w, &call);
 }
 
-static void test_a_batch_of_release_0_4_gets_a_null_for_each_look_up(void **state)
-{
-    struct world *w = *state;
-    struct ox_peer_call call;
-    rig_op(&w->k.rig, &call.op);
-    ox_peer_call_service(&w->k.rig.shard, &call, NULL, &ox_registry_service, &w->k.rig.shard,
-                         json_pack("{s:[{}, {}]}", "lookUps"));
-    assert_int_equal(rig_wait(&w->k.rig, &call.op), OX_OK);
-    json_auto_t *result = call.result;
-    json_auto_t *expected = json_pack("[n, n]");
-    assert_true(json_equal(result, expected));
-}
-
 static void test_a_guest_names_the_remedy(void **state)
 {
     struct world *w = *state;
@@ -469,7 +456,6 @@ int main(void)
         TEST(test_producers_are_refused_only_while_we_write_with_the_port_on),
         TEST(test_a_foreign_write_in_flight_wins),
         TEST(test_a_replaced_owner_does_not_say_absent),
-        TEST(test_a_batch_of_release_0_4_gets_a_null_for_each_look_up),
         TEST(test_a_guest_names_the_remedy),
         TEST(test_a_long_stop_may_be_a_rollback_to_a_snapshot),
         TEST(test_leaps_differ_by_the_time_and_stay_within_31_bits),

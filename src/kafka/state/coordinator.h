@@ -42,7 +42,7 @@ void ox_kafka_task_start(struct ox_kafka_coordinator *c, struct ox_kafka_task *t
 void ox_kafka_task_resume(struct ox_kafka_task *t);
 
 // Sends a request to the owner of each of the coordinator's logs, with the log's number as the further argument "log".
-// The service's context is the server. With `optional`, an owner whose release does not know the request is left out.
+// The service's context is the server. With `optional`, an owner without a Kafka listener is left out.
 // Errors: the first one of any request.
 void ox_kafka_coordinator_call_all(struct ox_kafka_coordinator *c, struct ox_op *op,
                                    const struct ox_peer_service *service, bool optional, struct json_t *give_args);

@@ -46,7 +46,7 @@ static ox_step getting_grown(struct ox_seq *s)
     return OX_GOTO(s, getting_count);
 }
 
-// Earlier versions let clients create the topic with too few partitions.
+// Stored by earlier releases: a topic that a client has created with too few partitions.
 static ox_step getting_grow(struct state_getting *g)
 {
     g->grow = (struct ox_partitions_update){.partitions = OX_STATE_PARTITIONS, .by_broker = true};

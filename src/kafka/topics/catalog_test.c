@@ -119,6 +119,21 @@ static void test_a_config_that_an_owner_cannot_enforce_is_not_stored(void **stat
     assert_true(ox_kafka_topic_find(&w->kafka, "t")->rules.managed);
 }
 
+// Stored by 0.6.0 beside an older broker: 30 days, of which the brokers have agreed on 10.
+static void test_a_provisional_retention_returns_to_the_agreed_one(void **state)
+{
+    struct kafka_world *w = *state;
+    put_node(w, NODES "t",
+             "{\"partitions\":1,\"properties\":{\"kafka.topic.id\":\"AAAAAAAAAAAAAAAAAAAAAg\","
+             "\"kafka.followed.retention.bytes\":\"-1\",\"kafka.followed.retention.ms\":\"2592000000\","
+             "\"kafka.followed.retention.ms.agreed\":\"864000000\"}}");
+    assert_int_equal(answer_to(w, ask_for(w, 0, "t", false))->error_code, OX_KAFKA_NONE);
+    rig_settle(&w->rig);
+    const struct ox_kv *followed = &ox_kafka_topic_find(&w->kafka, "t")->followed;
+    assert_string_equal(ox_kv_find(followed, "retention.ms"), "864000000");
+    assert_null(ox_kv_find(followed, "retention.ms.agreed"));
+}
+
 // ---- names that were reserved after a release
 
 #define RESERVED(name) name OX_PENDING_ACK_SUFFIX
@@ -213,6 +228,7 @@ int main(void)
         KAFKA_TEST(test_a_bad_node_hides_only_its_topic),
         KAFKA_TEST(test_topics_are_listed_only_once_kafka_is_in_use),
         KAFKA_TEST(test_a_config_that_an_owner_cannot_enforce_is_not_stored),
+        KAFKA_TEST(test_a_provisional_retention_returns_to_the_agreed_one),
         KAFKA_TEST(test_a_topic_from_before_its_name_was_reserved_is_served),
         KAFKA_TEST(test_a_record_log_is_no_topic),
     };

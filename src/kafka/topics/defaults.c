@@ -41,7 +41,7 @@ void ox_kafka_defaults_inherit(const struct ox_kafka_settings *settings, struct 
         default_inherit(settings, topic, config->name);
 }
 
-// An older broker may change a config without touching `inherited`, so the values are compared.
+// Stored by earlier releases: a config that was changed without `inherited`, so the values are compared.
 bool ox_kafka_topic_overrides(const struct ox_kafka_topic *topic, const char *config)
 {
     const char *value = ox_kv_find(&topic->configs, config), *inherited = ox_kv_find(&topic->inherited, config);

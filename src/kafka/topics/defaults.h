@@ -1,8 +1,8 @@
 // defaults.h - the broker's defaults for topic configs, such as Kafka's log.retention.ms.
 //
 // A topic inherits a default by storing it as its own config: when it is created, and when an override is removed.
-// So a changed setting never deletes the data of existing topics, not even on a broker that has other settings or is
-// older. A raised retention does reach them: see follow.h.
+// So a changed setting never deletes the data of existing topics, not even on a broker that has other settings.
+// A raised retention does reach them: see follow.h.
 //
 // A copy of another cluster's topic also stores that cluster's defaults, and they replace this broker's for good. For
 // example, the source's brokers keep 30 days and its topic sets 1 day. Removing the override here then brings 30 days.

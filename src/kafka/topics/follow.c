@@ -24,32 +24,22 @@ struct raise {
 
 struct ox_kafka_follow {
     struct ox_kafka *server;
-    struct limits agreed, needed; // when all topics were last reviewed
-    bool has_skipped;             // a topic since then, because some broker's defaults were unknown
-    struct ox_op listed;          // waits for the catalog
-    struct ox_map queue;          // of struct raise
-    struct raise *current;        // taken from the queue, or NULL
+    struct limits agreed;  // when all topics were last reviewed
+    bool has_skipped;      // a topic since then, because some broker's defaults were unknown
+    struct ox_op listed;   // waits for the catalog
+    struct ox_map queue;   // of struct raise
+    struct raise *current; // taken from the queue, or NULL
     struct ox_kafka_topic_configure configure;
     struct ox_timer next;
 };
 
-// The defaults that apply now.
-static struct limits limits_applied(const struct ox_kafka *k)
-{
-    return (struct limits){k->shard->config.kafka_retention_ms, k->shard->config.kafka_retention_bytes};
-}
-
-// What topics store for good. Without a broker of 0.4.0, that is what all known brokers keep by default.
+// What all known brokers keep by default, which topics store.
 static struct limits limits_agreed(const struct ox_kafka *k)
 {
     const struct ox_agreement *a = ox_shard_agreement(k->shard);
-    return a->kafka_differs ? (struct limits){a->kafka_ms_min, a->kafka_bytes_min} : limits_applied(k);
-}
-
-// What a topic must have stored, for good or provisionally.
-static struct limits limits_needed(const struct ox_kafka *k)
-{
-    return ox_shard_agreement(k->shard)->has_older ? limits_applied(k) : limits_agreed(k);
+    if (a->kafka_differs)
+        return (struct limits){a->kafka_ms_min, a->kafka_bytes_min};
+    return (struct limits){k->shard->config.kafka_retention_ms, k->shard->config.kafka_retention_bytes};
 }
 
 static bool limits_equal(struct limits a, struct limits b)
@@ -79,7 +69,6 @@ static bool topic_lacks(const struct ox_kafka_topic *topic, const char *config, 
            (!ox_kafka_topic_overrides(topic, config) && ox_retention_exceeds(value, ox_config_number(followed, 0)));
 }
 
-// The value is inherited too, which is all that a broker of 0.4.0 reads.
 static void limit_raise(struct ox_kafka_topic *topic, const char *config, int64_t value)
 {
     if (!topic_lacks(topic, config, value))
@@ -93,8 +82,8 @@ static void limit_raise(struct ox_kafka_topic *topic, const char *config, int64_
     }
 }
 
-// Returns from a provisional value, raises the lasting one to `agreed`, and stores `needed` provisionally if that is more.
-static void limit_follow(struct ox_kafka_topic *topic, const char *config, int64_t agreed, int64_t needed)
+// Returns from a provisional value, and raises the lasting one to `agreed`.
+static void limit_follow(struct ox_kafka_topic *topic, const char *config, int64_t agreed)
 {
     OX_CLEANUP(ox_free_ptr)
     char *note = ox_asprintf("%s" OX_KAFKA_AGREED_SUFFIX, config);
@@ -102,13 +91,9 @@ static void limit_follow(struct ox_kafka_topic *topic, const char *config, int64
         number_set(&topic->followed, config, ox_config_number(ox_kv_find(&topic->followed, note), 0));
     ox_kv_remove(&topic->followed, note);
     limit_raise(topic, config, agreed);
-    if (!topic_lacks(topic, config, needed))
-        return;
-    number_set(&topic->followed, note, ox_config_number(ox_kv_find(&topic->followed, config), 0));
-    number_set(&topic->followed, config, needed);
 }
 
-static void limit_reset(struct ox_kafka_topic *topic, const char *config, int64_t agreed, int64_t needed)
+static void limit_reset(struct ox_kafka_topic *topic, const char *config, int64_t agreed)
 {
     OX_CLEANUP(ox_free_ptr)
     char *note = ox_asprintf("%s" OX_KAFKA_AGREED_SUFFIX, config);
@@ -122,18 +107,16 @@ static void limit_reset(struct ox_kafka_topic *topic, const char *config, int64_
         number_set(&topic->configs, config, agreed);
         number_set(&topic->inherited, config, agreed);
     }
-    limit_follow(topic, config, agreed, needed);
 }
 
 // ---- one topic
 
 // False if nothing has changed.
-static bool topic_follow(const struct ox_kafka *k, struct ox_kafka_topic *topic, struct limits agreed)
+static bool topic_follow(struct ox_kafka_topic *topic, struct limits agreed)
 {
     struct ox_kafka_topic before = ox_kafka_topic_dup_configs(topic);
-    struct limits needed = limits_needed(k);
-    limit_follow(topic, "retention.ms", agreed.ms, needed.ms);
-    limit_follow(topic, "retention.bytes", agreed.bytes, needed.bytes);
+    limit_follow(topic, "retention.ms", agreed.ms);
+    limit_follow(topic, "retention.bytes", agreed.bytes);
     bool changed = !ox_kafka_topic_configs_equal(&before, topic);
     ox_kafka_topic_free_configs(&before);
     return changed;
@@ -141,16 +124,16 @@ static bool topic_follow(const struct ox_kafka *k, struct ox_kafka_topic *topic,
 
 bool ox_kafka_follow_defaults(const struct ox_kafka *k, struct ox_kafka_topic *topic)
 {
-    return topic_follow(k, topic, limits_agreed(k));
+    return topic_follow(topic, limits_agreed(k));
 }
 
 void ox_kafka_follow_reset(const struct ox_kafka *k, struct ox_kafka_topic *topic, const char *config)
 {
-    struct limits agreed = limits_agreed(k), needed = limits_needed(k);
+    struct limits agreed = limits_agreed(k);
     if (strcmp(config, "retention.ms") == 0)
-        limit_reset(topic, config, agreed.ms, needed.ms);
+        limit_reset(topic, config, agreed.ms);
     else if (strcmp(config, "retention.bytes") == 0)
-        limit_reset(topic, config, agreed.bytes, needed.bytes);
+        limit_reset(topic, config, agreed.bytes);
 }
 
 void ox_kafka_follow_lower(const struct ox_kafka *k, struct ox_kafka_topic *topic)
@@ -186,7 +169,7 @@ static bool queue_edit(struct ox_kafka_topic_configure *c, struct ox_kv *configs
 {
     (void)configs; // they are those of c->topic
     const struct ox_kafka_follow *f = CONTAINER_OF(c, struct ox_kafka_follow, configure);
-    return c->topic.rules.follows && topic_follow(f->server, &c->topic, f->current->limits);
+    return c->topic.rules.follows && topic_follow(&c->topic, f->current->limits);
 }
 
 static void queue_stored(struct ox_op *op)
@@ -250,12 +233,11 @@ static void follow_review_all(struct ox_op *op)
 static void follow_changed(struct ox_kafka *k)
 {
     struct ox_kafka_follow *f = k->follow;
-    struct limits agreed = limits_agreed(k), needed = limits_needed(k);
-    bool is_reviewed = limits_equal(agreed, f->agreed) && limits_equal(needed, f->needed) && !f->has_skipped;
+    struct limits agreed = limits_agreed(k);
+    bool is_reviewed = limits_equal(agreed, f->agreed) && !f->has_skipped;
     if (is_reviewed || ox_shard_agreement(k->shard)->is_incomplete)
         return;
     f->agreed = agreed;
-    f->needed = needed;
     f->has_skipped = false;
     if (ox_op_pending(&f->listed))
         return;
@@ -272,7 +254,7 @@ static void follow_init(struct ox_kafka *k)
 {
     struct ox_kafka_follow *f = k->follow = ox_malloc(sizeof *f);
     f->server = k;
-    f->agreed = f->needed = (struct limits){OX_KAFKA_RETENTION_MS, -1};
+    f->agreed = (struct limits){OX_KAFKA_RETENTION_MS, -1};
     ox_op_init(&f->listed, k->shard->loop, follow_review_all, "kafka.retention.review");
     ox_timer_init(&f->next, k->shard->loop, queue_store_next);
 }

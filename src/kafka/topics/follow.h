@@ -3,15 +3,13 @@
 // kafka/log/rules applies a raised kafkaLogRetentionMs or kafkaLogRetentionBytes at once, even if only one broker has it.
 // Once all have it, this service stores it in each topic that follows, so that it outlasts the setting: with 7 days,
 // then 30 and then 1, such a topic keeps 30 days. Every broker does that for all topics.
-//
-// A broker before 0.6 applies only its own setting and what the topic has stored. While the cluster has one, a value
-// that only some brokers have is therefore stored too, but provisionally: the topic also notes the value to return to.
 #ifndef KAFKA_TOPICS_FOLLOW_H
 #define KAFKA_TOPICS_FOLLOW_H
 
 #include "kafka/topics/catalog.h"
 
-// Beside a config's name in ox_kafka_topic.followed: the value to return to. Releases before 0.6 ignore or drop it.
+// Stored by 0.6.0 beside a config's name in ox_kafka_topic.followed, if the config's value there was only provisional:
+// the value to return to.
 #define OX_KAFKA_AGREED_SUFFIX ".agreed"
 
 // Makes a new or edited topic follow, and gives it each present default that is higher. False if nothing has changed.

@@ -32,7 +32,7 @@ struct ox_kafka_node ox_kafka_node_of(const struct ox_broker_info *broker)
     return node;
 }
 
-// A release without named listeners has one for each of its two ports.
+// A broker that publishes no list of listeners has one for each of its two ports.
 static struct ox_kafka_node node_of_port(struct ox_broker_info broker, const char *listener)
 {
     bool secure = strcmp(listener, ox_kafka_listener_default_name(true)) == 0;

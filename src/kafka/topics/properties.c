@@ -9,7 +9,6 @@
 #include "kafka/topics/configs.h"
 #include "kafka/topics/follow.h"
 
-// It is not part of the mark, because release 0.2.0 takes a longer mark for a damaged one.
 #define ARCHIVES_PROPERTY OX_CONFIG_PREFIX "mirror.archives"
 #define FACTOR_PROPERTY OX_CONFIG_PREFIX "replication.factor"
 #define DEFAULT_PREFIX OX_CONFIG_PREFIX "default."
@@ -21,8 +20,8 @@ struct property_name {
     char text[80];
 };
 
-// Under its own name, an inherited max.message.bytes would yield to kafkaMessageMaxBytes (kafka/log/rules), also on
-// older brokers. A source's limit must hold, so it is marked under the name of the broker config, which no rule reads.
+// Under its own name, an inherited max.message.bytes would yield to kafkaMessageMaxBytes (kafka/log/rules). A source's
+// limit must hold, so it is marked under the name of the broker config, which no rule reads.
 static struct property_name property_name(const char *kind, const struct ox_kafka_config *config)
 {
     struct property_name name;

@@ -2,7 +2,7 @@
 //
 //     {"partitions":3,"deleted":false,"properties":{"kafka.topic.id":"BASE64","kafka.retention.ms":"60000"}}
 //
-// An inherited value is stored a second time, as "kafka.inherited.retention.ms". Older brokers ignore that property.
+// An inherited value is stored a second time, as "kafka.inherited.retention.ms".
 // A copy also stores each default of its source, as "kafka.default.retention.ms".
 #ifndef KAFKA_TOPICS_PROPERTIES_H
 #define KAFKA_TOPICS_PROPERTIES_H

@@ -61,8 +61,7 @@ static struct peer *peer_get(struct ox_kafka *k, struct ox_map *peers, const str
     return peer;
 }
 
-// While listeners are being renamed, a broker that lacks the name is called where it expects other brokers. One of an
-// earlier release publishes only its address for clients.
+// While listeners are being renamed, a broker that lacks the name is called where it expects other brokers.
 static struct ox_kafka_node peer_find_address(const struct ox_kafka *k, int32_t id)
 {
     if (k->listeners.named) {

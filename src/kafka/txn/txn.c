@@ -12,7 +12,7 @@ static void service_init_counter(struct ox_kafka *k, struct ox_metric *counter, 
 }
 
 // Each process counts up from a random id above 2^62. A stored counter would repeat ids after a restore of the metadata.
-// Kafka and brokers before 0.2.0 count up from 0, so their ids, and those of a mirror's source, stay apart as well.
+// Stored by 0.1.0, and by a mirror of Kafka: ids that count up from 0, which thus stay apart as well.
 static int64_t producer_id_draw(struct ox_loop *loop)
 {
     const uint64_t first = (UINT64_C(1) << 62) + 1, headroom = UINT64_C(1) << 48;

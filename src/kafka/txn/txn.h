@@ -21,7 +21,7 @@ void ox_kafka_txn_each(const struct ox_state_log *log,
                        void (*each)(void *context, const char *id, int64_t producer_id, bool open), void *context);
 
 // Aborts the open transactions that include a topic, at all coordinators, so that their producers cannot commit. It is
-// done when the decisions are durable. A coordinator of release 0.2.0 is left out. The name is borrowed for the call.
+// done when the decisions are durable. A broker without Kafka is left out. The name is borrowed for the call.
 // Errors: those of a coordinator that is unavailable.
 void ox_kafka_txn_fence(struct ox_kafka *k, struct ox_op *op, const char *topic);
 // The request that does it for one log; its context is the struct ox_kafka. The arguments are log and topic.

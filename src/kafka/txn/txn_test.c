@@ -181,7 +181,7 @@ static void test_an_unreadable_topic_is_not_taken_for_a_deleted_one(void **state
     assert_int_equal(loaded(w)->status.state, TXN_COMPLETE_COMMIT);
 }
 
-// Older brokers keep a counter in this node, which a restore takes back.
+// Stored by 0.1.0: a counter in this node, which a restore takes back.
 static void test_producer_ids_do_not_depend_on_the_metadata(void **state)
 {
     struct kafka_world *w = *state;

@@ -54,8 +54,6 @@ struct ox_bucket_user_info {
     uint64_t directory; // equal only for processes that cannot run at the same time; 0: unknown
     bool restoring;     // it will never serve
     bool serving;       // it has joined its cluster
-    bool all_beat;      // while serving: every broker of that cluster has heartbeats
-    bool all_merge;     // it serves, and every broker of that cluster can restore a merge of chunks
 };
 // The process that uses a place. Its heartbeat begins before it first raises the mark, takes a lease or takes over.
 struct ox_bucket_user {

@@ -335,7 +335,7 @@ static void moved_done(struct jrecord *r, enum ox_err err)
     ox_op_finish(r->owner, err);
 }
 
-// Earlier releases wrote their copies into the journal, and may have crashed before sealing them.
+// Stored by earlier releases: copies in the journal, which a crash may have left unsealed.
 static void test_copy_in_the_journal_is_replayed(void **state)
 {
     (void)state;

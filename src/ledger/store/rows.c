@@ -136,7 +136,7 @@ void rows_apply(struct store *s, struct tail *t, const struct ox_segment_record 
     case OX_REC_CLOSE: rows_close(t, r); break;
     case OX_REC_DELETE: rows_delete(s, t, r->ledger); break;
     case OX_REC_ID: rows_id(s, t, r, custom); break;
-    case OX_REC_MOVED: { // earlier releases compacted into the journal
+    case OX_REC_MOVED: { // Stored by earlier releases, which compacted into the journal.
         struct tail_row *row = rows_find(t, r->ledger);
         if (!row || !row->row.deleted)
             ox_index_add(&t->index, r->ledger, r->entry, (struct ox_item){offset, r->length});

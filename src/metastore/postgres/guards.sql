@@ -1,7 +1,7 @@
 -- guards.sql - the checks that decide whether the server should get rows. Each guard returns the cause and the remedy,
 -- or NULL. `tripped` says that it did so last time. They read only documented views, which outlast a server's upgrade.
 --
--- A broker of an earlier release can install its own edition at any time. So each connection for rows runs this file,
+-- Stored by 0.4.0: an older edition, which a dump can bring back too. So each connection for rows runs this file,
 -- which does nothing unless the edition in oxbow_check_rows is older. The rules for an edition are in routines.sql.
 
 DO $guards$ BEGIN

@@ -35,11 +35,11 @@ struct ox_meta_pg_config {
     bool restoring;
     // Overrides `restoring`. The open accepts any doubt, waits for no other session, and never creates tables. Only
     // ox_meta_recover and a write of /oxbow/restored set or clear a doubt. The open fails with CONFLICT if the
-    // tables are missing, or if this role may not replace the routines of release 0.3.0.
+    // tables are missing, or if this role may not replace the first edition of the routines.
     bool recovering;
     // NULL, or called at each reconnection. It returns true if the caller would notice by other means that another
-    // broker's commits are lost. A promoted server is then trusted if it has all that this store has seen, unless a
-    // session belongs to release 0.3.0. Otherwise every session must reconnect before it ends.
+    // broker's commits are lost. A promoted server is then trusted if it has all that this store has seen.
+    // Otherwise every session must reconnect before it ends.
     bool (*has_evidence)(void *ctx);
     void *ctx;
     // 0, or the session_id of a process that has ended. The open ends that session and deletes its ephemeral nodes.
@@ -69,9 +69,9 @@ void ox_meta_pg_open(struct ox_loop *loop, struct ox_op *op, const struct ox_met
 
 // The following calls are about rows (metastore/rows.h). `meta` must come from ox_meta_pg_open.
 
-// Creates the table of rows and raises the format to 2, which release 0.3.0 refuses for good. It is one transaction, in
-// call order, and does nothing if both are done. Errors: those of a get, CONFLICT (a session of release 0.3.0 exists),
-// ACCESS (the role needs CREATE on the schema and UPDATE on oxbow_format), UNSUPPORTED (the routines of release 0.3.0).
+// Creates the table of rows and raises the format to 2. It is one transaction, in call order, and does nothing if both
+// are done. Errors: those of a get, ACCESS (the role needs CREATE on the schema and UPDATE on oxbow_format),
+// UNSUPPORTED (the first edition of the routines).
 void ox_meta_pg_install_rows(struct ox_meta *meta, struct ox_op *op);
 // Returns true if that has been done, as of the open or the last answered call. Loading an older dump undoes it.
 bool ox_meta_pg_has_rows(struct ox_meta *meta);

@@ -10,11 +10,12 @@
 #include "metastore/postgres/rows_int.h"
 #include "metastore/postgres/url.h"
 
+// Stored by 0.3.0: the first edition, which stays until the routines' owner connects.
 enum { PG_EDITION_FIRST = 0, PG_EDITION = 5 }; // of routines.sql
 #define PG_REPLACE_TEXT \
     ", and this role may not replace them; start one broker as their owner, with CREATE on the schema"
-#define PG_FIRST_EDITION_TEXT                                                                        \
-    "the PostgreSQL schema has the routines of release 0.3.0, which cannot recover from a failover " \
+#define PG_FIRST_EDITION_TEXT                                                                            \
+    "the PostgreSQL schema has the first edition of the routines, which cannot recover from a failover " \
     "automatically" PG_REPLACE_TEXT
 #define PG_OLD_EDITION_TEXT "the PostgreSQL schema has the routines of an earlier release" PG_REPLACE_TEXT
 

@@ -67,8 +67,7 @@ static void shell_write(struct shell *s, const char *verb, const char *path, con
 static void shell_recovered(struct ox_op *op)
 {
     struct ox_meta_recovery *recovery = CONTAINER_OF(op, struct ox_meta_recovery, op);
-    printf("%s %s%s\n", ox_err_name(op->err), (const char *[]){"TRUSTED", "PROMOTED", "LOST", "DUMP"}[recovery->doubt],
-           recovery->upgraded ? "" : " mixed");
+    printf("%s %s\n", ox_err_name(op->err), (const char *[]){"TRUSTED", "PROMOTED", "LOST", "DUMP"}[recovery->doubt]);
     ox_free(recovery);
 }
 

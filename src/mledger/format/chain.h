@@ -18,12 +18,12 @@
 //   oxbow/partitions     the partition count of the topic, if the log is a partition
 //   oxbow/incarnation    see below; -1: this ledger's id. A compacted ledger has this key too
 //
-// Each key is optional, and a further fact gets a further key. Release 0.3.0 writes only oxbow/follows and
+// Each key is optional, and a further fact gets a further key. Stored by 0.3.0: only oxbow/follows and
 // oxbow/follows-bytes, and only after a ledger has failed. The link of a log's open ledger is updated when earlier
 // ledgers are deleted, so that a restore can tell a trimmed ledger from a lost one.
 //
 // A log's incarnation is the id of the first ledger that it ever had. A topic that is deleted and created again therefore
-// gets a higher one. Logs that Pulsar or a release up to 0.3.0 has created have none.
+// gets a higher one. Stored by Pulsar, and by 0.3.0 and earlier: logs without one.
 #ifndef MLEDGER_FORMAT_CHAIN_H
 #define MLEDGER_FORMAT_CHAIN_H
 

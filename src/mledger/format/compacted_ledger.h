@@ -11,7 +11,7 @@
 
 #define COMPACTION_PROPERTY "CompactedTopicLedger" // stored with the position of the cursor __compaction
 // The offset after the horizon. A cleaner's run stores it with the horizon, and in the custom metadata of its ledger for
-// a repair of the cursor. A ledger that Pulsar's rules or an older broker wrote does not have it.
+// a repair of the cursor. A ledger that Pulsar's rules wrote does not have it. Stored by 0.2.0 and earlier: likewise.
 #define OX_COMPACTION_END "KafkaEndOffset"
 // Stored with the horizon by a repair or restore of the cursor, which has lost the other numbers.
 #define OX_COMPACTION_REPAIRED "OxbowRepaired"

@@ -3,7 +3,7 @@
 // The log's property oxbow.lost holds "ledger:first:last" for each range of entries, in order and separated by commas.
 // A ledger that an operator has given up whole has left the record; any other stays. The entry OX_GAP_UNCOUNTED of a
 // ledger stands for a loss that has no position. That of ledger 0 precedes the log, as a lost compacted ledger does.
-// Older brokers ignore the property. A later format needs another key.
+// A later format needs another key.
 #ifndef MLEDGER_FORMAT_GAPS_H
 #define MLEDGER_FORMAT_GAPS_H
 

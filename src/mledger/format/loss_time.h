@@ -1,6 +1,6 @@
 // loss_time.h - until when a log's lost entries can have been written. A transaction that began earlier must not commit.
 //
-// The log's property oxbow.lost-until holds that time, in decimal ms since 1970. Older brokers ignore it.
+// The log's property oxbow.lost-until holds that time, in decimal ms since 1970.
 #ifndef MLEDGER_FORMAT_LOSS_TIME_H
 #define MLEDGER_FORMAT_LOSS_TIME_H
 

@@ -14,8 +14,8 @@
 #include "mledger/format/txn_state.h"
 
 #define RECORD_ARENA_BYTES (16u * OX_LEDGERS_PLAIN_BYTES_MAX)
-// The node of a log with transactions has this before the value of oxbow.lost. Release 0.3.0, which would deliver aborted
-// messages, cannot parse that and refuses the log. Pulsar ignores it.
+// The node of a log with transactions has this before the value of oxbow.lost. A release without transactions, which
+// would deliver aborted messages, cannot parse that and refuses the log. Pulsar ignores it.
 #define LOST_PREFIX "needs-transactions;"
 
 typedef Mldata__ManagedLedgerInfo__LedgerInfo record_ledger;

@@ -3,8 +3,8 @@
 // A bookmark is a position that is stored together with the cursor's own. The values of such properties have to be
 // numbers, so it takes two: oxbow.replication.NAME.ledger and oxbow.replication.NAME.entry. A missing one counts as -1.
 //
-// A ledger's load id (mledger/load_id.h) is its decimal property _oxbow.load in the log's record. A ledger has none if
-// Pulsar or a release up to 0.3.0 has created it.
+// A ledger's load id (mledger/load_id.h) is its decimal property _oxbow.load in the log's record.
+// Stored by Pulsar, and by 0.3.0 and earlier: ledgers without one.
 #ifndef MLEDGER_FORMAT_REPLICATION_H
 #define MLEDGER_FORMAT_REPLICATION_H
 

@@ -14,7 +14,7 @@
 // `least` is relative to the previous one with the same `most` modulo 64, `first` to the previous `first`, and `last`
 // to its own `first`. A checkpoint that cannot be parsed counts as missing. A later format needs another key.
 //
-// Release 0.3.0 writes two other properties instead, which are read if there is no checkpoint:
+// Stored by 0.3.0: two other properties instead, which are read if there is no checkpoint:
 //
 //   oxbow.transactions.through  a ledger at whose end no transaction was open
 //   oxbow.transactions.aborted  the newest ledger with a transactional entry (or -1), then " MOST:LEAST" for each abort

@@ -219,7 +219,7 @@ static ox_step opening_refuse_name(struct ml_opening *o)
     return opening_fail(&o->seq, OX_E_UNSUPPORTED);
 }
 
-// Up to release 0.3.0, a user could create a topic with the name of a record log. Only such a log opens as a topic.
+// Stored by 0.3.0 and earlier: a user's topic with the name of a record log. Only such a log opens as a topic.
 static ox_step opening_node_read(struct ox_seq *s)
 {
     struct ml_opening *o = opening_of(s);

@@ -223,7 +223,7 @@ static ox_step plan_open(struct ox_seq *s)
     return OX_WAIT(s, plan_opened);
 }
 
-// Only the cursor has the horizon of a ledger that Pulsar wrote, and the end offset of one from an earlier release.
+// Stored by Pulsar: a ledger whose horizon only the cursor has. Stored by 0.2.0 and earlier: likewise its end offset.
 static enum ox_err plan_take_cursor(struct salvage *v, struct ox_buf node)
 {
     Mldata__ManagedCursorInfo *info = NULL;

@@ -221,7 +221,8 @@ static bool chain_lacks_anchor(const struct mledger_impl *impl)
     return ox_record_anchor(impl->record).ledger > ox_anchor_find(stated, INT64_MAX).ledger;
 }
 
-// A log from an earlier release may stay idle for long, and a restore would then have to skip offsets in it.
+// Stored by earlier releases: a log without such a ledger. It may stay idle for long, and a restore would then have to
+// skip offsets in it.
 void ox_ml_observer_ready(struct ox_mledger *ml)
 {
     const struct mledger_impl *impl = ml_impl(ml);

@@ -11,7 +11,7 @@
 // True for names that clients neither see nor change.
 bool cursor_key_is_internal(const char *key);
 // Keeps only the first of the node's internal properties with the same name, and returns how many it has removed.
-// Earlier versions accepted such names from clients, and then added them again at every write.
+// Stored by earlier releases: such names from clients, which were then added again at every write.
 size_t cursor_node_drop_repeats(Mldata__ManagedCursorInfo *info);
 // A property of a node, in the arena.
 Mldata__StringProperty *cursor_node_property(struct ox_arena *arena, const char *name, const char *value);

@@ -33,7 +33,8 @@ enum ox_err ml_cursor_ledger_find(struct ox_arena *arena, struct ox_buf node, st
     return err;
 }
 
-// A ledger that was made after stamps began and has none: an older broker has written the record. It may be in any place, under the id that is left of it.
+// Stored by a broker that drops stamps: a ledger that was made after stamps began and has none. It may be in any place,
+// under the id that is left of it.
 static bool named_lost_stamp(const struct ox_ml_factory *f, int64_t id)
 {
     return f->settings.stamps && id > f->settings.unstamped_max;

@@ -2,14 +2,14 @@
 //
 //   in the source
 //     /oxbow/instance               the fence: each change of the record rewrites it, and each write checks its version.
-//                                   Its value is the cluster's id. The commit replaces that, so that brokers
-//                                   before 0.3.0 see another cluster here
+//                                   Its value is the cluster's id. The commit replaces that, so that a release
+//                                   without moves sees another cluster here
 //     /oxbow-move                   the record of the latest move
 //     /oxbow-move/progress          {"id", "nodes"}
 //     /oxbow-move/changes/RANDOM    the paths of one write during the copy, each followed by a zero byte
 //     /oxbow-move/reports/BROKER    ephemeral: {"id", "state"}, the state for which that broker has done its part
 //     /oxbow-unfinished-copy        the notice: the text MOVE_NOTICE, unless the move was aborted. It has the
-//                                   reservation's path, because brokers before 0.3.0 do not start if that exists
+//                                   reservation's path, because no release starts if that exists
 //   in the target
 //     /oxbow-unfinished-copy        the reservation: {"instance", "id", "source"}. Each write of the copy checks it
 //     /oxbow-move                   the record, as "completed"; it is valid once the reservation is gone

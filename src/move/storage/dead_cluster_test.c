@@ -501,7 +501,7 @@ static void test_the_recorded_cluster_overrides_the_configured_name(void **state
     cluster_fini(&c);
 }
 
-// Earlier releases let the configured name decide, and recorded the result only in the statuses.
+// Stored by earlier releases, which let the configured name decide: the result is only in the statuses.
 static void test_all_brokers_follow_an_active_entry_without_a_directive(void **state)
 {
     (void)state;

@@ -36,7 +36,6 @@ void ox_storage_leader_changed(struct ox_storage *st);
 //   roll-ledger     {topic, ledgerId}: like seal-ledger, but a loaded log is rolled over if that ledger has entries
 //   tier-ledger     as promote-ledger, with `tier`, the name of the cold storage that the ledger goes to or comes from
 //   promote-compacted, drop-compacted: as promote-ledger and drop-copy, for a compacted ledger
-//   move-compacted  {topic}: sent only by earlier releases, and always BUSY
 //   give-up         {topic, losses: [{kind, cursorName?, clusterName, ledgerId, physicalLedgerId, copies, open, entries,
 //                   ranges?}]} -> {outcomes: [{outcome, entries, bytes}]}, as in mledger/loss.h
 //   report          {reread?, stamps?, open?} -> this broker's epoch, open ledgers and bookie clusters

@@ -7,7 +7,7 @@
 
 struct delivery {
     struct ox_storage_call served, *sent;
-    bool lost, omits_active, omits_tiers;
+    bool lost;
 };
 
 static bool peer_owns(struct ox_ml_owners *o, const char *log)
@@ -32,10 +32,6 @@ static bool peer_leads(struct ox_storage_peers *peers)
 static void peer_served(struct ox_op *op)
 {
     struct delivery *d = CONTAINER_OF(op, struct delivery, served.op);
-    if (d->omits_active)
-        json_object_del(d->served.answer, "active");
-    if (d->omits_tiers)
-        json_object_del(d->served.answer, "tiers");
     d->sent->answer = d->served.answer;
     d->sent->why = d->served.why;
     ox_op_finish(&d->sent->op, d->lost || op->loop->dead ? OX_E_BUSY : ox_storage_peer_error(ox_err_name(op->err)));
@@ -55,8 +51,6 @@ static void peer_send(struct ox_storage_peers *peers, struct ox_storage_call *c,
     }
     struct delivery *d = ox_malloc(sizeof *d);
     d->sent = c;
-    d->omits_active = to->omits_active;
-    d->omits_tiers = to->omits_tiers;
     d->lost = !request->broker && to->lost_answers > 0;
     to->lost_answers -= d->lost;
     to->served += !request->broker;

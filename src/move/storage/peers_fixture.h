@@ -12,8 +12,6 @@ struct peer {
     int index;
     int owner, leader; // whom this broker takes for the owner of all logs, and for the leader
     bool silent;       // requests to it fail
-    bool omits_active; // its reports lack the active cluster, as those of earlier releases do
-    bool omits_tiers;  // its reports do not announce the cold tier, as those of 0.2.0 do not
     int lost_answers;  // so many of its next answers as an owner are lost
     int served;        // requests that it has received as the owner
     int assigns;       // how often it has asked for an owner

@@ -58,7 +58,7 @@ static void follow_show(const json_t *result)
                        json_string_value(topic));
 }
 
-// An older broker cannot say whether the topic keeps more, and neither can one whose peers have other defaults.
+// A broker whose peers have other defaults cannot say whether the topic keeps more.
 static void follow_compare(struct ctl *ctl, json_t *result)
 {
     OX_CLEANUP(ox_free_ptr)
@@ -175,8 +175,6 @@ static int lower_preview_all(struct ctl *ctl, json_t *topics)
 {
     json_auto_t *shortfalls = NULL;
     int status = ctl_route_get(ctl, CTL_SHORTFALLS_ROUTE, &shortfalls);
-    if (shortfalls && !json_is_array(json_object_get(shortfalls, "longer")))
-        return ctl_fail("this broker cannot lower the retention, because its release is older than 0.6.0");
     if (ox_json_true(shortfalls, "defaultsDiffer"))
         return ctl_fail("the brokers do not agree on the default retention; see 'oxbowctl status'");
     OX_JSON_EACH(json_object_get(shortfalls, "longer"), topic) {

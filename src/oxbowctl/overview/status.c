@@ -170,7 +170,7 @@ static void status_add_brokers(const struct status *s, const json_t *ids)
 static void status_add_difference(const struct status *s, const json_t *report, const json_t *difference)
 {
     json_auto_t *by_value = json_object();
-    bool has_stopped = false, has_older = false;
+    bool has_stopped = false;
     OX_JSON_MEMBERS(json_object_get(difference, "values"), id, value) {
         const char *key = json_is_string(value) ? json_string_value(value) : "?", *others = ox_json_text(by_value, key);
         bool is_stopped = ox_json_index(json_object_get(report, "stopped"), id) >= 0;
@@ -178,7 +178,6 @@ static void status_add_difference(const struct status *s, const json_t *report, 
             by_value, key,
             json_sprintf("%s%s%s%s", others ? others : "", others ? ", " : "", id, is_stopped ? " (stopped)" : ""));
         has_stopped |= is_stopped;
-        has_older |= ox_json_index(json_object_get(report, "older"), id) >= 0;
     }
     OX_CLEANUP(ox_str_fini)
     struct ox_str text = {0};
@@ -188,8 +187,7 @@ static void status_add_difference(const struct status *s, const json_t *report, 
     ox_str_addf(&text, "%s applies until they agree", *applies ? applies : "neither");
     if (has_stopped)
         ox_str_addf(&text, ", and a stopped broker counts for %lld s", ox_json_int(report, "stoppedSeconds"));
-    rows_add(s->attention, "defaults", ox_json_text(difference, "setting"), "it is %s%s", text.data,
-             has_older ? "; brokers before 0.6.0 may still delete by their own value" : "");
+    rows_add(s->attention, "defaults", ox_json_text(difference, "setting"), "it is %s", text.data);
 }
 
 static void status_add_defaults(const struct status *s)
@@ -197,12 +195,13 @@ static void status_add_defaults(const struct status *s)
     json_auto_t *report = status_ask(s, "defaults", "/admin/v2/ownership/defaults");
     OX_JSON_EACH(json_object_get(report, "differences"), difference)
         status_add_difference(s, report, difference);
-    OX_JSON_EACH(json_object_get(report, "unknown"), id) {
-        bool is_older = ox_json_index(json_object_get(report, "older"), json_string_value(id)) >= 0;
+    OX_JSON_EACH(json_object_get(report, "unknown"), id)
         rows_add(s->attention, "broker", json_string_value(id),
-                 "its default retention could not be read, so no policy deletes anything; check %s, or stop it",
-                 is_older ? "its HTTP port" : "that it can read and write the metadata store");
-    }
+                 "its default retention could not be read, so no policy deletes anything; check that it can read and "
+                 "write the metadata store, or stop it");
+    OX_JSON_EACH(json_object_get(report, "older"), id)
+        rows_add(s->attention, "broker", json_string_value(id),
+                 "its release is too old for this cluster; stop it, and upgrade it");
 }
 
 // ---- storage and metadata

@@ -85,7 +85,6 @@ void ctl_show_fast_writes(const json_t *fast)
                        ox_json_int(fast, "journalsNeedingRows"));
     else if (!ox_json_true(fast, "enabled"))
         ctl_print_line("No record depends on a row in PostgreSQL.");
-    ctl_print_line("This cluster can no longer go back to release 0.3.0, even with fast writes off.");
 }
 
 static void show_snapshot_ages(const json_t *answer)

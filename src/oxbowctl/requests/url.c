@@ -149,7 +149,7 @@ char *ctl_http_trouble(const struct ctl *ctl, const char *redirected_to, bool se
 // ---- the service URL
 
 // The HTTP URL that the broker behind --url advertises for itself, which need not be the topic's owner. NULL if it does
-// not say, as Pulsar and release 0.5.0 do not.
+// not say, as Pulsar does not.
 static char *url_dup_advertised(const struct ctl *ctl, const char *lookup_path)
 {
     OX_CLEANUP(ctl_answer_fini)

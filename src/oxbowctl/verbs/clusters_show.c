@@ -42,23 +42,7 @@ static void line_size(struct ctl_table *t, const char *label, const json_t *o, c
     cell_size(t, o, name);
 }
 
-// What an error's name, as the broker says it, means; NULL if it is none.
-static const char *error_text(const char *name)
-{
-    for (int i = 0; i < OX_ERR_COUNT; i++)
-        if (strcmp(ox_err_name((enum ox_err)i), name) == 0)
-            return ox_err_text((enum ox_err)i);
-    return NULL;
-}
-
 // ---- registry -------------------------------------------------------------------------------------------------------
-
-// Why a cluster takes no writes, or NULL. Older brokers give only a state.
-static const char *cluster_reason(const json_t *cluster)
-{
-    const char *reason = ox_json_text(cluster, "reason");
-    return reason ? reason : error_text(ctl_text_of(cluster, "state"));
-}
 
 static const char *cluster_state(const json_t *cluster)
 {
@@ -80,7 +64,7 @@ void ctl_show_clusters(const json_t *list)
     }
     ctl_table_print(&t, stdout);
     OX_JSON_EACH(list, cluster) {
-        const char *why = cluster_reason(cluster);
+        const char *why = ox_json_text(cluster, "reason");
         if (why)
             ctl_print_line("%s: %s", ctl_text_of(cluster, "name"), why);
     }
@@ -102,7 +86,7 @@ void ctl_show_cluster(const json_t *cluster)
     line_text(&t, "name", cluster, "name");
     line_text(&t, "uri", cluster, "metadataServiceUri");
     line_text(&t, "status", cluster, "status");
-    const char *why = cluster_reason(cluster);
+    const char *why = ox_json_text(cluster, "reason");
     line_begin(&t, "state");
     ctl_table_add(&t, "%s%s%s", cluster_state(cluster), why ? ": " : "", why ? why : "");
     line_text(&t, "identity", cluster, "identity");

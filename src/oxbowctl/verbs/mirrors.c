@@ -218,7 +218,7 @@ static json_t *matches_fetch(const struct ctl *ctl, const char *patterns)
     return NULL;
 }
 
-// Names the topics that are being copied and that match, or that do not. An older broker tells neither.
+// Names the topics that are being copied and that match, or that do not.
 static void matches_name(const json_t *mirror, bool matches, struct ox_str *names)
 {
     size_t count = 0;
@@ -352,7 +352,7 @@ static bool mirror_has_copies(const json_t *mirror)
     return false;
 }
 
-// A described lag is as old as the last fetch, so the broker asks the source. An older broker does not have the route.
+// A described lag is as old as the last fetch, so the broker asks the source.
 static bool follower_confirm(struct follower *f, const json_t *mirror)
 {
     bool copies = mirror_has_copies(mirror);
@@ -362,7 +362,7 @@ static bool follower_confirm(struct follower *f, const json_t *mirror)
     char *path = follower_confirmation_path(f);
     struct ctl_answer answer;
     bool answered = ctl_rest_get(f->ctl, path, &answer);
-    bool confirmed = answered && (answer.status == 200 || answer.status == 404);
+    bool confirmed = answered && answer.status == 200;
     json_auto_t *body = ctl_answer_json(&answer);
     OX_JSON_EACH(json_object_get(body, "problems"), problem) {
         const char *topic = ox_json_text(problem, "topic");
@@ -449,7 +449,6 @@ static struct obstacle obstacle_of_groups(const json_t *groups, const json_t *al
     return o;
 }
 
-// An older broker does not send groupsSynced.
 static struct obstacle obstacle_find(const json_t *mirror, const json_t *all_topics)
 {
     struct obstacle o = {0};

@@ -211,14 +211,10 @@ static int promotion_preview(struct ctl *ctl, json_t **ret)
     return status;
 }
 
-// A broker of release 0.5.0 sends the warnings as one text.
 static void warnings_print(const json_t *answer)
 {
-    const json_t *warnings = json_object_get(answer, "warnings");
-    OX_JSON_EACH(warnings, warning)
+    OX_JSON_EACH(json_object_get(answer, "warnings"), warning)
         ctl_warn("%s", json_string_value(warning));
-    if (!warnings && ox_json_text(answer, "warning"))
-        ctl_warn("%s", ox_json_text(answer, "warning"));
 }
 
 // A client can connect more to the set after the preview.
@@ -246,7 +242,6 @@ static void promotion_print(const struct ctl *ctl, const json_t *preview, const 
     ctl_flush();
 }
 
-// A broker of release 0.5.0 runs no checks, and sends no list of problems.
 static void rehearsal_print(const struct ctl *ctl, const json_t *answer)
 {
     const json_t *problems = json_object_get(answer, "problems");
@@ -258,8 +253,7 @@ static void rehearsal_print(const struct ctl *ctl, const json_t *answer)
     const char *outcome = json_array_size(problems) ? "the promotion would be refused now" : "the checks have passed";
     if (ox_json_true(answer, "writeBackRefused"))
         outcome = "the topics cannot be written back";
-    ctl_print_line("%s: dry run; %s, and nothing was promoted", ctl_text(ctl, "MIRROR"),
-                   problems ? outcome : "nothing was checked");
+    ctl_print_line("%s: dry run; %s, and nothing was promoted", ctl_text(ctl, "MIRROR"), outcome);
 }
 
 // Clients that have yet to move are usual in a dry run, so only an obstacle to the write-back makes it fail.

@@ -374,10 +374,7 @@ static void progress_end_moved(const json_t *status)
 {
     const json_t *others = json_object_get(status, "alsoUsed");
     const char *previous = ox_json_text(status, "previous");
-    if (previous || others)
-        printf("all data is in %s", ctl_text_of(status, "active"));
-    else // an older broker does not name the targets
-        printf("all data is where its new data goes");
+    printf("all data is in %s", ctl_text_of(status, "active"));
     for (size_t i = 0; i < json_array_size(others); i++) {
         const char *name = json_string_value(json_array_get(others, i));
         printf("%s%s", i == 0 ? ", except what targets or tier rules keep in " : " and ", name ? name : "?");

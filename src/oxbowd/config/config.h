@@ -15,7 +15,7 @@
 // Sets every key to its default.
 void ox_config_init(struct ox_config *c);
 // metadataStoreSessionTimeoutMillis for a broker that serves on the store at `url`. For NULL the longest default applies,
-// which suits waits, restores and the sessions of earlier releases.
+// which suits waits and restores.
 uint32_t ox_config_session_ms(const struct ox_config *c, const char *url);
 // Frees the strings.
 void ox_config_fini(struct ox_config *c);

@@ -161,7 +161,7 @@ static char *listener_dup_peer_address(const struct ox_config *c, const struct o
     return same_host ? chosen : own;
 }
 
-// An earlier release knows one plain and one TLS address, for its clients and for its own calls. NULL if there is none.
+// The one plain or TLS address that stands for the broker where no listener is named. NULL if there is none.
 static char *listeners_dup_sole_address(const struct ox_config *c, const struct ox_kafka_listeners *all, bool secure)
 {
     const struct ox_kafka_listener *best = NULL;

@@ -19,14 +19,11 @@ struct ox_buf fast_writes_encode(bool is_on)
 
 const char *fast_writes_explain_install(enum ox_err err)
 {
-    if (err == OX_E_CONFLICT)
-        return "a broker of release 0.3.0 has a session in PostgreSQL; upgrade every broker, and wait until the "
-               "sessions of killed ones have expired";
     if (err == OX_E_ACCESS)
         return "the PostgreSQL role cannot create the table of rows; grant it CREATE on the schema and UPDATE on "
                "the table oxbow_format";
     if (err == OX_E_UNSUPPORTED)
-        return "PostgreSQL still has the routines of release 0.3.0; start one broker with the role that owns them";
+        return "PostgreSQL still has the first edition of the routines; start one broker with the role that owns them";
     return ox_err_text(err);
 }
 

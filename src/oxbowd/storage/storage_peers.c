@@ -1,6 +1,6 @@
 // storage_peers.c - sends the requests of move/storage/peers.h as POST /admin/v2/bookie-clusters/internal/VERB.
 //
-// Brokers of earlier releases serve these requests only under that route, and with its response format.
+// Release 0.6.0 serves these requests only under that route, and with its response format.
 #include "oxbowd/storage/storage_peers.h"
 
 #include <string.h>

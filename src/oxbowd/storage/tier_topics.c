@@ -22,7 +22,7 @@ static int64_t description_limit(const json_t *configs, const char *name)
     return text && ox_parse_i64(text, OX_TIER_UNSET, INT64_MAX, &limit) == OX_OK ? limit : OX_TIER_UNSET;
 }
 
-// Earlier releases stored local.retention.* without effect, but refused remote.storage.enable=true.
+// Stored by earlier releases: local.retention.* without effect, but never remote.storage.enable=true.
 static enum ox_err description_parse(const struct description *d)
 {
     json_auto_t *node = d->partitioned ? ox_json_parse(d->get.value) : NULL;

@@ -7,7 +7,7 @@
 // It ends with batch `last`, and names each batch whole or not at all. Only the creation of a topic or subscription also has a
 // "value", the new node in base64. A change with OX_META_HOUSEKEEPING has "housekeeping": {"first": 12, "last": 40},
 // as in struct ox_meta_dropped. A user's deletion of a log or schema has such ids in "ledgers". Readers ignore unknown
-// members, so release 0.4.0 takes housekeeping for an operator's change, and 0.5.0 sees a user's deletion without ids.
+// members. Stored by 0.4.0: housekeeping as an operator's change. Stored by 0.5.0: a user's deletion without ids.
 #ifndef OX_RECOVERY_CHANGES_RECORD_H
 #define OX_RECOVERY_CHANGES_RECORD_H
 

@@ -157,7 +157,7 @@ static void test_record_names_ledgers_only_with_an_incarnation_and_a_known_outco
         OX_CLEANUP(lost_changes_fini)
         struct lost_changes lost = lost_of(changes);
         assert_int_equal(lost.items->ledgers.last, cases[i].names_ledgers ? 9 : 0);
-        assert_null(ox_json_text(json_array_get(changes, 0), "value")); // release 0.4.0 would repeat it
+        assert_null(ox_json_text(json_array_get(changes, 0), "value"));
         json_auto_t *records = json_pack("[o]", record_new(NULL, 3, changes));
         assert_lost(records, 2, cases[i].lost);
     }

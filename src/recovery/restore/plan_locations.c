@@ -31,7 +31,7 @@ static void locations_add(struct locations *all, const struct evidence *e, const
         all->items[all->count++] = l;
 }
 
-// A copy from release 0.1.0 names only the physical id of its source.
+// Stored by 0.1.0: a copy that names only the physical id of its source.
 static void locations_collect(struct locations *all, const struct evidence *e, const struct holder *h,
                               const struct reference *ref)
 {

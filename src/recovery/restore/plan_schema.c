@@ -99,8 +99,8 @@ static void versions_adopt(struct versions *v, const struct held *l, struct ox_l
     v->changed = true;
 }
 
-// The ledgers of Pulsar and of releases up to 0.3.0 name neither their version nor their instance. They are reported
-// only for a schema or topic of ours.
+// Stored by Pulsar, and by 0.3.0 and earlier: ledgers that name neither their version nor their instance. They are
+// reported only for a schema or topic of ours.
 static void versions_add_newer(struct versions *v)
 {
     const char *bootstrap = ox_router_name(v->evidence->factory->router, 0);

@@ -20,7 +20,6 @@ static enum triage_verdict triage_reach(struct triage *t, enum triage_stage stag
 {
     t->facts.stage = stage;
     t->facts.doubt = t->server.doubt;
-    t->facts.old_session = !t->server.upgraded;
     t->verdict = triage_judge(&t->facts);
     return t->verdict;
 }
@@ -47,8 +46,7 @@ static ox_step triage_finish(struct triage *t)
                            t->request->changes->missing.data);
     case TRIAGE_DUMP: return triage_fail(t, OX_E_CONFLICT, "the database was loaded from a dump");
     case TRIAGE_OLD_RELEASE:
-        return triage_fail(t, OX_E_CONFLICT,
-                           "a broker of release 0.3.0, which leaves no evidence in the bucket, may have been running");
+        return triage_fail(t, OX_E_CONFLICT, "a broker without heartbeats may have been the last to use the bucket");
     case TRIAGE_UNRECORDED: return triage_fail(t, OX_E_CONFLICT, "not every registered storage is a bucket");
     case TRIAGE_FOREIGN:
         return triage_fail(t, OX_E_CONFLICT,

@@ -10,7 +10,7 @@ static enum triage_verdict verdict_of(const struct triage_facts *f)
     // A wrong SETTLED is harmless, because the next start makes all checks again.
     if (f->stage == TRIAGE_AT_SERVER && f->doubt == OX_DOUBT_NONE && (!f->has_connected || f->restored_since))
         return TRIAGE_SETTLED;
-    if (f->old_session || f->old_writer)
+    if (f->old_writer)
         return TRIAGE_OLD_RELEASE;
     if (f->storage_closed)
         return TRIAGE_AWAIT_STORAGE;

@@ -16,7 +16,6 @@ struct triage_facts {
     bool was_stale;     // it has seen a loss that a new session may not see
     // SERVER:
     enum ox_doubt doubt;
-    bool old_session;     // a broker of release 0.3.0 has a session, or has had one since the doubt arose
     bool restored_since;  // a restore has ended since that broker started
     bool refused_as_copy; // an earlier attempt on this metadata has found a live cluster in the bucket
     // REGISTRY:

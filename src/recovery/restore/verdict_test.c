@@ -23,7 +23,6 @@ static bool facts_fill(struct triage_facts *f, unsigned bits)
     f->has_served = next_bit(&bits);
     f->has_connected = next_bit(&bits);
     f->was_stale = next_bit(&bits) && f->has_connected;
-    f->old_session = next_bit(&bits);
     f->restored_since = next_bit(&bits);
     f->refused_as_copy = next_bit(&bits);
     f->storage_closed = f->stage >= TRIAGE_AT_REGISTRY && next_bit(&bits);
@@ -54,7 +53,7 @@ static void check_all(void (*check)(const struct triage_facts *f, enum triage_ve
 static unsigned obstacles_of(const struct triage_facts *f)
 {
     bool is_copy = f->other_address || (f->refused_as_copy && !f->has_served && f->stage >= TRIAGE_AT_BUCKETS);
-    return (unsigned)((f->doubt == OX_DOUBT_DUMP) << TRIAGE_DUMP | (f->old_session || f->old_writer) << TRIAGE_OLD_RELEASE |
+    return (unsigned)((f->doubt == OX_DOUBT_DUMP) << TRIAGE_DUMP | f->old_writer << TRIAGE_OLD_RELEASE |
                       f->storage_closed << TRIAGE_AWAIT_STORAGE | f->unrecorded << TRIAGE_UNRECORDED |
                       is_copy << TRIAGE_FOREIGN | f->bucket_behind << TRIAGE_OLD_BUCKET |
                       (f->broker_missing && !f->change_lost) << TRIAGE_AWAIT_BROKER);

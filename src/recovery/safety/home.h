@@ -60,8 +60,9 @@ struct home {
     bool restoring, saved, warned, tried;
 };
 
-// Reads the file, before the metadata store is opened. For a directory that an older version wrote, it infers the
-// cluster from the other files. Errors: CONFLICT (the directory is used with another kind of store), those of the disk.
+// Reads the file, before the metadata store is opened. Stored by earlier releases: a directory without it, whose
+// cluster is inferred from the other files.
+// Errors: CONFLICT (the directory is used with another kind of store), those of the disk.
 void home_open(struct home *h, struct ox_op *op);
 // The URL to which the configured store's metadata has moved, if the file knows one. Borrowed until the next call.
 const char *home_find_successor(const struct home *h);

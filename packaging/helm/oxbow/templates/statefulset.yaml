@@ -91,8 +91,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            {{- /* An image of release 0.4.0 or earlier would refuse the setting. */}}
-            {{- if and .Values.zoneLabel (not .Values.settings.brokerZone) (not (regexMatch `^v?0\.[0-4]\b` (toString .Values.image.tag))) }}
+            {{- if and .Values.zoneLabel (not .Values.settings.brokerZone) }}
             - name: OXBOW_brokerZone
               valueFrom:
                 fieldRef:
@@ -102,10 +101,6 @@ spec:
               value: {{ .Values.bindAddress | quote }}
             {{- with (.Values.postgresql).passwordSecret }}
             - {name: PGPASSWORD_FILE, value: /etc/oxbow/postgresql/password}
-            # For an image of release 0.3.0, which does not read that file.
-            - name: PGPASSWORD
-              valueFrom:
-                secretKeyRef: {name: {{ quote . }}, key: {{ $.Values.postgresql.passwordKey | default "password" | quote }}}
             {{- end }}
             {{- with (.Values.bucket).roleArn }}
             - {name: AWS_ROLE_ARN, value: {{ quote . }}}

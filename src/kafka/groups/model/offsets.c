@@ -205,7 +205,7 @@ static void commit_add(struct offset_topic *topic, const struct oxk_offsets_reco
         c->producer = producer_get(topic->group->table, record->producer_id);
         ox_list_push_back(&c->producer->pending, &c->in_producer);
     }
-    // Release 0.1.0 imports an offset without noting it, which makes the earlier note wrong.
+    // Stored by 0.1.0: an imported offset without a note, which makes the earlier note wrong.
     if (!c->r.imported && c->r.retention_ms != OFFSET_RETENTION_IMPORTED && offset_committed(c->partition))
         c->r.imported = offset_committed(c->partition)->imported;
     struct commit *earlier = commit_find(c->partition, c->producer);

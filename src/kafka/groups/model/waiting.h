@@ -1,7 +1,7 @@
 // waiting.h - offsets that wait for the end of a transaction at a mirror's source.
 //
 // No marker arrives for them, so they are not pending in their groups: kafka/mirror/relay asks the source for the outcome.
-// They are stored in the tagged fields of a RECORD_OFFSETS without commits, which releases up to 0.3.0 ignore.
+// They are stored in the tagged fields of a RECORD_OFFSETS without commits.
 #ifndef KAFKA_GROUPS_MODEL_WAITING_H
 #define KAFKA_GROUPS_MODEL_WAITING_H
 

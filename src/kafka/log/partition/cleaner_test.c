@@ -262,7 +262,7 @@ static void test_keys_that_only_pulsars_compaction_kept_survive_the_takeover(voi
     assert_string_equal(world_read(&w, 2), "3:a=2 5:other=1 ");
 }
 
-// The cursor names no ledger, as after an older broker's fallback.
+// Stored by earlier releases after a fallback: a cursor that names no ledger.
 static void check_loss_of_the_cursors_properties(void **state, bool older_ledger)
 {
     WORLD(COMPACTED);

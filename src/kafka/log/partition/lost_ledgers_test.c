@@ -737,7 +737,7 @@ static void test_lower_offsets_are_reported_whatever_follows_the_jump(void **sta
     }
 }
 
-// Release 0.5.0 ignores an anchor without a gap, and so can have written a batch below it.
+// Stored by 0.5.0, which ignores an anchor without a gap: a batch below that anchor.
 static void test_a_batch_takes_back_a_jump_without_a_gap(void **state)
 {
     WORLD(NULL);
@@ -765,7 +765,7 @@ static void test_the_link_states_the_first_readers_jump_at_the_start(void **stat
     assert_int_equal(ox_chain_decode(custom, ledgers[1]).start_offset, OX_GAP_MESSAGES);
 }
 
-// Release 0.5.0 has given no offsets to two losses before the first snapshot, and a restore takes that snapshot away.
+// Stored by 0.5.0: no offsets for two losses before the first snapshot. A restore takes that snapshot away.
 static void test_a_batch_takes_back_the_jumps_over_gaps_that_never_had_offsets(void **state)
 {
     WORLD(NATIVE);
@@ -782,7 +782,7 @@ static void test_a_batch_takes_back_the_jumps_over_gaps_that_never_had_offsets(v
     assert_int_equal(world_put(&w, NULL, "e"), 4);
 }
 
-// Up to release 0.5.0, a ledger that was lost before the log's first snapshot got no offsets.
+// Stored by 0.5.0 and earlier: no offsets for a ledger that was lost before the log's first snapshot.
 static void test_a_gap_that_never_had_offsets_does_not_move_earlier_messages(void **state)
 {
     WORLD(NATIVE SET("cleanup.policy", "compact") SET("segment.ms", "1000") SET("min.cleanable.dirty.ratio", "0"));
@@ -831,7 +831,7 @@ static void rewind_compaction(struct world *w, int64_t replaced)
     rewind_compaction_to(w, replaced, ox_ml_first(w->p->topic->ml).ledger);
 }
 
-// Release 0.2.0 and earlier did not store the end offset in the ledger. Returns the ledger.
+// Stored by 0.2.0 and earlier: a ledger without the end offset. Returns the ledger.
 static int64_t remove_label(struct world *w)
 {
     struct ox_compaction_info info;

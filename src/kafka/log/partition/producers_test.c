@@ -89,7 +89,7 @@ static void test_a_marker_in_flight_hides_a_batch_in_flight(void **state)
     assert_marker_in_flight_counts(&w, false);
 }
 
-// Earlier releases remember a batch beyond its marker, and write it into their snapshots.
+// Stored by earlier releases: a snapshot that remembers a batch beyond its marker.
 static void test_a_batch_in_an_older_brokers_snapshot_is_not_repeated(void **state)
 {
     WORLD;

@@ -142,7 +142,7 @@ static ox_step recovery_probed_last(struct ox_seq *s)
     return OX_WAIT(s, recovery_probed);
 }
 
-// The compacted ledger of an earlier release does not say at which offset it ends, but its entries carry their offsets.
+// Stored by 0.2.0 and earlier: a compacted ledger that does not say at which offset it ends. Its entries have offsets.
 static ox_step recovery_probe(struct ox_seq *s)
 {
     struct recovery *r = recovery_of(s);
@@ -470,7 +470,7 @@ static void recovery_check_guess(struct recovery *r, int64_t base_offset)
         return;
     size_t span = spans_upto_pos(&state->spans, guess.after);
     int64_t lowest = guess.detached ? 0 : guess.end;
-    // Up to release 0.5.0, entries that were lost before the log's first snapshot got no offsets.
+    // Stored by 0.5.0 and earlier: no offsets for entries that were lost before the log's first snapshot.
     r->guess.gaps_are_empty = recovery_move_guess(r, span, base_offset, false) < lowest;
     int64_t first = recovery_move_guess(r, span, base_offset, false);
     if (first < lowest)

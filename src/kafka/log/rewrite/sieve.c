@@ -225,8 +225,8 @@ static bool sieve_keeps_record(struct sieve *s, const struct sieve_entry *e, con
     return sieve_spares(s, e, is_last);
 }
 
-// A tombstone must outlive every value of its key. The keys of an opaque batch are unknown. Brokers before 0.2.0 kept
-// an opaque message together with its tombstone, which no first pass sees again.
+// A tombstone must outlive every value of its key. The keys of an opaque batch are unknown.
+// Stored by 0.1.0: an opaque message together with its tombstone, which no first pass sees again.
 static void sieve_note_opaque(struct sieve *s, const struct sieve_entry *e, const struct ox_krecord *r)
 {
     bool is_old_value = e->cleaned && r->key.data && r->value.data && entry_rank(s, e) != INT64_MAX;

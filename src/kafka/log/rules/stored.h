@@ -20,7 +20,7 @@
 #define OX_CONFIG_INHERITED_PREFIX "kafka.inherited." // + its name: the value that it took from a broker's defaults
 #define OX_CONFIG_FOLLOWED_PREFIX "kafka.followed."   // + the name of a retention: the highest default so far
 #define OX_CONFIG_MANAGED "managed"                   // as in ox_rule_configs; it stays when the configs are removed
-// What the topic knows of other clusters. Earlier releases ignore these members.
+// What the topic knows of other clusters.
 #define OX_CONFIG_CLUSTER_PREFIX "kafka.cluster."
 #define OX_CONFIG_FROM_PREFIX OX_CONFIG_CLUSTER_PREFIX "from." // + a cluster that has replicated the topic here
 #define OX_CONFIG_LISTED_PREFIX \

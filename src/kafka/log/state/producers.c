@@ -73,7 +73,7 @@ static bool stored_batch_matches(const struct stored_batch *stored, const struct
            (!inherited || (!(b->attributes & OX_KBATCH_APPEND_TIME) && stored->timestamp == b->max_timestamp));
 }
 
-// The snapshots of earlier releases also hold batches from before the last marker.
+// Stored by earlier releases: snapshots that also hold batches from before the last marker.
 const struct stored_batch *kproducer_find_repeated(const struct kproducer *p, const struct ox_kbatch *b)
 {
     if (b->producer_epoch != p->info.epoch || (b->attributes & OX_KBATCH_TRANSACTIONAL && p->info.transaction_start < 0))

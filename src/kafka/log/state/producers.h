@@ -10,7 +10,7 @@
 #define KPRODUCERS_MAX 100000u     // per partition, not counting those with an open transaction
 // As a coordinator epoch, also in snapshots: the producer is known only from a mirror's source, and its batches serve
 // only to recognize repeats. Its next batch may have any sequence number, because the batches before it may not have
-// been copied, or because release 0.1.0 has given its id to another producer here.
+// been copied. Stored by 0.1.0: another producer here that has the same id.
 #define KPRODUCER_INHERITED (-2)
 
 struct stored_batch {

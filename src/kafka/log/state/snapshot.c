@@ -73,7 +73,7 @@ static void code_aborted(struct coder *c, struct aborted *a, const struct aborte
     CODE(c, a->stable, a->marker);
 }
 
-// Release 0.1.0 takes an inherited producer for an ordinary one, so its id is stored as one that no batch has: -2 - id.
+// An inherited producer's id is stored as one that no batch has: -2 - id.
 static void code_producer_info(struct coder *c, struct ox_partition_producer *info)
 {
     bool hidden = info->coordinator_epoch == KPRODUCER_INHERITED && info->id >= 0 && info->id < INT64_MAX;
@@ -129,7 +129,7 @@ void snapshot_encode(struct log_state *s, struct ox_str *out)
         }
 }
 
-// Release 0.1.0 may have stored a producer of its own beside an inherited one with the same id. Its own is the newer.
+// Stored by 0.1.0: a producer of its own beside an inherited one with the same id. Its own is the newer.
 static bool decode_producer(struct coder *c, struct log_state *s)
 {
     struct kproducer read = {0};

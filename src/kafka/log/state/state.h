@@ -3,7 +3,7 @@
 // A snapshot is a sequence of zig-zag varints: the members of `struct log_state`, then the spans, epochs, aborted
 // transactions and producers, each list behind its length. The functions code_* in snapshot.c give the order of the
 // fields. A producer with KPRODUCER_INHERITED has -2 - id in place of its id. A span has 2 * reach + apart in one
-// number, which release 0.2.0 reads as `apart` alone. Any other change needs a new version in checkpoint.c.
+// number. Any other change needs a new version in checkpoint.c.
 #ifndef KAFKA_LOG_STATE_STATE_H
 #define KAFKA_LOG_STATE_STATE_H
 

@@ -58,8 +58,6 @@ struct ox_registry_outcome {
     size_t record_count;
     int32_t highest_id; // the catalog's, once the records are applied
     bool is_check;      // the work checks schemas, which can take long. Otherwise it serves a look-up
-
-    const char *needs_release; // such as "0.6": store the records only if no broker is older. Usually NULL
 };
 
 // The state of one request.

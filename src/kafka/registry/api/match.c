@@ -158,7 +158,7 @@ bool decision_is_import(struct catalog_subject *s)
     return false;
 }
 
-// The answer of release 0.4.0, where it cannot make a reader take a record for another type.
+// Stored by 0.4.0: the id that it answered with, where that cannot make a reader take a record for another type.
 static struct catalog_version *match_harmless(struct ox_registry_decision *d, const struct match *m)
 {
     bool is_import = decision_is_import(d->subject);

@@ -129,14 +129,12 @@ void decide_get_config(struct ox_registry_decision *d)
         decision_fail(d, ERROR_NO_CONFIG, "Subject '%s' does not have subject-level compatibility configured", d->name);
 }
 
-static bool config_check_top_level_only(struct ox_registry_decision *d, bool is_on)
+static bool config_check_top_level_only(struct ox_registry_decision *d)
 {
     if (!d->name[catalog_context_len(d->name)])
         return decision_fail(d, ERROR_NOT_PERMITTED,
                              "The config " CONFIG_TOP_LEVEL_ONLY
                              " describes the records of one subject. Name that subject.");
-    if (is_on)
-        d->outcome.needs_release = "0.6";
     return true;
 }
 
@@ -158,7 +156,7 @@ static bool config_check_member(struct ox_registry_decision *d, const char *name
     if (strcmp(name, "compatibilityGroup") == 0 && json_is_string(value))
         return true;
     if (strcmp(name, CONFIG_TOP_LEVEL_ONLY) == 0 && json_is_boolean(value))
-        return config_check_top_level_only(d, json_is_true(value));
+        return config_check_top_level_only(d);
     OX_CLEANUP(ox_str_fini)
     struct ox_str pair = {0};
     ox_str_addf(&pair, "%s=", name);

@@ -35,7 +35,7 @@ void ox_catalog_free(struct ox_catalog *catalog);
 const char *ox_catalog_apply(struct ox_catalog *catalog, int64_t offset, const struct ox_catalog_record *record);
 // Raises the highest id to `id`, if it is lower. New schemas of every context get ids above it.
 void ox_catalog_reserve(struct ox_catalog *catalog, int32_t id);
-// Says that release 0.4.0 has served the ids below `id`, which keep their message indexes.
+// Stored by 0.4.0: says that this release has served the ids below `id`, which keep their message indexes.
 void ox_catalog_inherit(struct ox_catalog *catalog, int64_t id);
 // Whether the records' user, with them, leaves as much of `budget_bytes` free as it uses.
 bool ox_catalog_has_room(const struct ox_catalog *catalog, const struct ox_catalog_record *records, size_t count,

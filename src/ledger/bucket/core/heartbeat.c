@@ -29,8 +29,8 @@ bool bp_heartbeat_describe(struct bp_place *p)
     beat->notes_touches = true;
     beat->directory = info.directory;
     beat->takeover = OX_MAX(beat->takeover, p->takeover);
-    if (info.serving)
-        beat->incomplete = !info.all_beat;
+    if (info.serving) // its cluster has no broker without heartbeats
+        beat->incomplete = false;
     p->heartbeat.serving = info.serving;
     if (*info.address && !p->heartbeat.process) {
         p->heartbeat.process = bp_random(p);

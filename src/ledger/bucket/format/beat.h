@@ -22,7 +22,7 @@ struct bp_beat {
     bool ended;         // the process has given up its lease for good
     bool incomplete;    // a process without heartbeats may use the bucket too
     bool restoring;     // the process will never serve
-    bool notes_touches; // the process stores the notes of core/touch.h, which release 0.4.0 does not
+    bool notes_touches; // the process stores the notes of core/touch.h. Stored by 0.4.0: false
     uint64_t term;      // rises when a process begins without a live peer, which outdates all earlier beats
     uint64_t takeover;  // the last one that the process knows, or is about to store
     uint64_t directory; // equal only for processes that cannot run at the same time; 0: unknown

@@ -19,8 +19,9 @@
 //
 // The note of a trim holds the *written ledgers*: a set of ids that includes every ledger with an entry in the journal's
 // objects up to that one. It is an envelope (codec.h) "OXW" with the number of ranges and, for each, its first id less
-// the last of the previous range, and its last id less its first. If the note is empty, as in release 0.3.0, any ledger
-// may have been written. The note of touched ledgers (core/touch.h) holds their ids in the same way, and the random part
+// the last of the previous range, and its last id less its first. Stored by 0.3.0: an empty note, which means that any
+// ledger may have been written.
+// The note of touched ledgers (core/touch.h) holds their ids in the same way, and the random part
 // of its key has 8 hexadecimal digits. All other notes are empty.
 #ifndef LEDGER_BUCKET_FORMAT_KEY_H
 #define LEDGER_BUCKET_FORMAT_KEY_H

@@ -24,7 +24,7 @@
 //   the number of entries, and the bytes of their records
 //   0 if it continues in the same object; otherwise its offset plus 1, then its object less the previous one, modulo 2^32
 //
-// A journal's node has version 2, which release 0.3.0 refuses, unless `rows` is BP_ROWS_NONE. Version 1 lacks that
+// A journal's node has version 2, unless `rows` is BP_ROWS_NONE. Version 1 lacks that
 // member and the following ones.
 #ifndef LEDGER_BUCKET_FORMAT_NODE_H
 #define LEDGER_BUCKET_FORMAT_NODE_H

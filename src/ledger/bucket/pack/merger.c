@@ -172,10 +172,10 @@ static ox_step merger_refill(struct ox_seq *s)
 
 static bool merger_may_run(struct bp_place *p)
 {
-    struct ox_bucket_user_info info = {.all_merge = !p->user};
+    struct ox_bucket_user_info info = {.serving = !p->user};
     if (p->user)
         p->user->describe(p->user, &info);
-    return info.all_merge && p->meta->session == OX_META_CONNECTED && bp_writable(p, NULL) == OX_OK;
+    return info.serving && !info.restoring && p->meta->session == OX_META_CONNECTED && bp_writable(p, NULL) == OX_OK;
 }
 
 // An older copy of the bucket may have the sources, and lack the chunk that has replaced them.

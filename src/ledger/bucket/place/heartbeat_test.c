@@ -34,7 +34,7 @@ static void open_on(struct world *w, size_t client, struct ox_meta_memory_tree *
     static const char *const names[] = {"first:80", "second:80", "third:80"};
     struct ox_meta_memory_tree *original = w->rig.tree;
     struct user *u = &w->users[client];
-    *u = (struct user){{user_describe}, {.broker = names[client], .directory = client + 1, .all_beat = true}};
+    *u = (struct user){{user_describe}, {.broker = names[client], .directory = client + 1}};
     snprintf(u->info.address, sizeof u->info.address, "%s", address);
     w->rig.params.user = &u->user;
     w->rig.tree = tree;
@@ -223,11 +223,8 @@ static void test_a_process_without_heartbeats_gets_the_whole_wait(void **state)
     serve(w, SECOND, "");
     assert_true(look(w, FIRST, false).incomplete); // by its claim
     rig_disconnect(&w->rig, FIRST);
-    serve(w, FIRST, HOME);
-    w->users[FIRST].info.all_beat = false;
-    rig_disconnect(&w->rig, FIRST);
     open_copy(w, HOME);
-    expect_takeover(w, 16000, 16500); // by its peer's word
+    expect_takeover(w, 16000, 16500);
 }
 
 static void test_a_takeover_without_heartbeats_voids_the_address(void **state)

@@ -119,12 +119,12 @@ static void test_readers_with_an_old_node_read_on(void **state)
 
 struct user {
     struct ox_bucket_user user;
-    bool all_merge;
+    bool serving;
 };
 
 static void user_describe(struct ox_bucket_user *user, struct ox_bucket_user_info *info)
 {
-    info->all_merge = CONTAINER_OF(user, struct user, user)->all_merge;
+    info->serving = CONTAINER_OF(user, struct user, user)->serving;
 }
 
 static void test_the_leader_merges_what_an_earlier_release_has_left(void **state)
@@ -135,7 +135,7 @@ static void test_the_leader_merges_what_an_earlier_release_has_left(void **state
     rig_of(state, true)->params.user = &user.user;
     rig_lead(r, 1, 3 * WINDOW_NS);
     expect_chunks(r, 300);
-    user.all_merge = true;
+    user.serving = true;
     expect_chunks(r, 1);
     assert_int_equal(rig_verify(r, 0, 1), 600);
     rig_disconnect(r, 1);

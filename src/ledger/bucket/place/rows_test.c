@@ -493,7 +493,7 @@ static void test_rows_up_to_the_limit_of_bytes_are_uploaded(void **state)
     repack_and_verify(r, count);
 }
 
-// A broker of 0.4.0 may store the same rescue object at the same time, and gives each ledger one section.
+// Stored by 0.4.0: the same rescue object, but with one section for each ledger.
 static void test_rows_up_to_the_limit_of_bytes_are_rescued(void **state)
 {
     struct rig *r = *state;

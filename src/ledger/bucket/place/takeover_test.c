@@ -92,7 +92,7 @@ static void test_damaged_summary_is_replaced_by_the_footers(void **state)
     assert_in_range(recover_and_verify(r), OBJECTS - 100, OBJECTS);
 }
 
-// As in a journal of release 0.3.0.
+// Stored by 0.3.0: a journal like this.
 static void test_records_that_look_like_a_summary_are_not_used(void **state)
 {
     struct rig *r = *state;

@@ -322,7 +322,7 @@ static void test_an_empty_ledger_is_told_from_one_whose_chunks_are_lost(void **s
     expect_entries(r, 1, 0);
 }
 
-// Release 0.3.0 writes such notes. A backup that is newer than the trims needs no note.
+// Stored by 0.3.0: such notes. A backup that is newer than the trims needs no note.
 static void test_an_empty_note_of_a_trim_vouches_for_no_ledger(void **state)
 {
     struct rig *r = *state;

@@ -6,7 +6,7 @@
 static void user_describe(struct ox_bucket_user *user, struct ox_bucket_user_info *info)
 {
     (void)user;
-    *info = (struct ox_bucket_user_info){.broker = "b:80", .address = "a:1/db", .serving = true, .all_beat = true};
+    *info = (struct ox_bucket_user_info){.broker = "b:80", .address = "a:1/db", .serving = true};
 }
 
 // Ledgers 1 and 2 are open, and have one chunk each. A quick rebuild needs the writer's heartbeats.

@@ -44,7 +44,6 @@
 // Custom metadata: u32 count, then per pair u32 key bytes, u32 value bytes, key, value.
 //
 // An ID record with a ledger is an amendment: L, -2 - last entry, the ledger's bytes; all of its custom metadata.
-// Releases up to 0.3.0 take the negative number for an id that is long past, and so ignore the record.
 //
 // A pack has the same bytes. It holds only MOVED records, and its marks and sequence numbers refer to itself.
 //

@@ -13,8 +13,6 @@
 #define SETTLE_TICKS (6 * TICKS_PER_SEC) // brokers notice the end of a common outage at different times
 #define TLS_STUCK_TICKS (30 * TICKS_PER_SEC) // no load explains such a wait for the thread of TLS handshakes
 #define RETEST_NS (3 * OX_SEC)
-#define OLD_HEALTHY_TICKS (4 * TICKS_PER_SEC) // an idle broker notices its start up to a heartbeat later
-#define OLD_SESSION_NS (30 * OX_SEC)          // the default of release 0.4.0
 
 struct ox_place *links_storage(const struct links *l)
 {
@@ -27,10 +25,8 @@ bool links_silent(const struct member *other)
     return other->link.silent_ticks > SILENT_TICKS;
 }
 
-bool links_answered(const struct links *l, const struct member *self, const struct member *other)
+bool links_answered(const struct member *self, const struct member *other)
 {
-    if (!other->report.exists)
-        return OX_MIN(other->link.healthy_ticks, l->lost_ticks) >= OLD_HEALTHY_TICKS;
     return self->report.number && ox_json_int(other->report.answers, self->id) == self->report.number;
 }
 
@@ -46,12 +42,9 @@ static void links_check_storage(struct links *l)
     l->settle_ticks = lost ? SETTLE_TICKS : l->settle_ticks - (l->settle_ticks > 0);
 }
 
-// A release without reports shows that it is alive only by outlasting its session timeout.
-static bool peer_is_alive(const struct links *l, const struct member *self, const struct member *m)
+static bool peer_is_alive(const struct member *self, const struct member *m)
 {
-    if (!m->report.exists)
-        return m->link.silent_ticks > OX_MAX(l->ownership->config.session_ns, OLD_SESSION_NS) / TICK_NS;
-    return ox_json_index(self->report.silent, m->id) >= 0 && links_answered(l, self, m);
+    return ox_json_index(self->report.silent, m->id) >= 0 && links_answered(self, m);
 }
 
 static void peer_report(struct links *l, const struct member *self, struct member *m, struct link_report *report)
@@ -59,7 +52,7 @@ static void peer_report(struct links *l, const struct member *self, struct membe
     if (!links_silent(m))
         return;
     json_array_append_new(report->silent, json_string(m->id));
-    m->link.alive_ticks += m->link.alive_ticks || peer_is_alive(l, self, m);
+    m->link.alive_ticks += m->link.alive_ticks || peer_is_alive(self, m);
     if (m->link.alive_ticks >= CUT_TICKS)
         json_array_append_new(report->cut, json_string(m->id));
     if (m->link.alive_ticks == CUT_TICKS)

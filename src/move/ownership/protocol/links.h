@@ -28,7 +28,6 @@ struct links {
     struct {
         uint64_t ticks; // since it began to serve
         bool probed;    // a probe of another broker has arrived
-        bool unnamed;   // one has not named its sender, and counts for all
         bool over;      // it has been alone, or its peers have reached it and it has not been yielding
     } start;
 };
@@ -38,7 +37,7 @@ struct links {
 // The active storage, or NULL if it is not open.
 struct ox_place *links_storage(const struct links *l);
 // True if the other broker has reached the metadata store and the storage since this broker's latest report.
-bool links_answered(const struct links *l, const struct member *self, const struct member *other);
+bool links_answered(const struct member *self, const struct member *other);
 // True if the other broker has answered no probe for some seconds.
 bool links_silent(const struct member *other);
 

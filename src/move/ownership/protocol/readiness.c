@@ -2,18 +2,15 @@
 //
 // After a restart at another address, DNS caches still have the old one. An orchestrator that took the broker for ready
 // would stop the next one, whose bundles could not move here.
-#include <string.h>
-
 #include "move/ownership/protocol/links.h"
 
 #define LIMIT_SECONDS 45 // Kubernetes usually caches a name for 30 s
 #define LIMIT_TICKS (LIMIT_SECONDS * TICKS_PER_SEC)
 
-// Release 0.4.0 has no link reports, and sends no probes.
 static bool readiness_expects_probes(const struct ox_ownership *o)
 {
     OX_MAP_EACH_OF(&o->members, const struct member, by_id, m)
-        if (m->report.exists && !ownership_is_self(o, m->id))
+        if (!ownership_is_self(o, m->id))
             return true;
     return false;
 }
@@ -31,8 +28,8 @@ static bool readiness_is_reached(const struct links *l)
 {
     const struct ox_ownership *o = l->ownership;
     OX_MAP_EACH_OF(&o->members, const struct member, by_id, m)
-        if (m->report.exists && !ownership_is_self(o, m->id) && !m->link.has_probed && !links_silent(m))
-            return l->start.unnamed;
+        if (!ownership_is_self(o, m->id) && !m->link.has_probed && !links_silent(m))
+            return false;
     return l->start.probed;
 }
 
@@ -64,7 +61,6 @@ void ox_ownership_note_probe(struct ox_ownership *o, const char *sender)
     struct member *m = members_find(o, sender);
     if (m)
         m->link.has_probed = true;
-    o->links->start.unnamed |= strcmp(sender, "true") == 0;
     o->links->start.probed = true;
     if (o->phase >= OWNERSHIP_SERVING)
         readiness_advance(o->links);

@@ -30,7 +30,7 @@ static void members_judge(struct ox_ownership *o)
 static bool successor_is_proven(const struct links *l, const struct member *self, const struct member *m)
 {
     if (self->report.storage)
-        return l->lost_ticks && links_answered(l, self, m);
+        return l->lost_ticks && links_answered(self, m);
     return !links_silent(m) || members_are_cut(self, m);
 }
 
@@ -109,7 +109,7 @@ bool ox_ownership_peer_has_storage(const struct ox_ownership *o)
     if (!o || o->guest.active || o->config.meta->session != OX_META_CONNECTED)
         return false;
     OX_MAP_EACH_OF(&o->members, const struct member, by_id, m)
-        if (!ownership_is_self(o, m->id) && (m->report.exists ? !m->report.storage : m->link.healthy))
+        if (!ownership_is_self(o, m->id) && !m->report.storage)
             return true;
     return false;
 }

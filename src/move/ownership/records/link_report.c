@@ -11,8 +11,7 @@ static json_t *unless_empty(json_t *value)
 struct link_report link_report_decode(const json_t *registration)
 {
     const json_t *links = json_object_get(json_object_get(registration, "oxbow"), "links");
-    return (struct link_report){.exists = json_is_object(links),
-                                .number = ox_json_int(links, "number"),
+    return (struct link_report){.number = ox_json_int(links, "number"),
                                 .storage = ox_json_text(links, "storage"),
                                 .silent = unless_empty(json_object_get(links, "silent")),
                                 .cut = unless_empty(json_object_get(links, "cut")),
@@ -42,8 +41,6 @@ static bool broker_goes_first(const struct link_broker *a, const struct link_bro
 {
     if (a->draining != b->draining)
         return a->draining;
-    if (a->report.exists != b->report.exists)
-        return a->report.exists;
     return a->started_ms != b->started_ms ? a->started_ms > b->started_ms : strcmp(a->id, b->id) > 0;
 }
 

@@ -12,7 +12,6 @@
 
 // Each pointer is borrowed from the registration, and NULL if it would be empty.
 struct link_report {
-    bool exists;         // false for release 0.4.0 and earlier, which neither answer nor yield
     int64_t number;      // rises whenever `storage` or `silent` changes; 0 without either
     const char *storage; // the name of the active storage, if the broker cannot write to it
     json_t *silent;      // the ids of the brokers that do not answer its probes

@@ -61,7 +61,7 @@ struct ox_buf registration_encode(const struct ox_broker_info *broker, const cha
     json_object_set_new(own, "kafkaListeners", json_string(broker->kafka_listeners));
     json_object_set_new(own, "zone", json_string(broker->zone));
     json_object_set_new(own, "anyAddress", broker->any_address ? json_true() : NULL);
-    json_object_set_new(own, "knowsOrigins", broker->knows_origins ? json_true() : NULL);
+    json_object_set_new(own, "knowsOrigins", json_true());
     json_object_set_new(json, "webServiceUrl", json_string(broker->web_url));
     json_object_set_new(json, "pulsarServiceUrl", json_string(broker->service_url));
     json_object_set_new(json, "webServiceUrlTls", json_string(broker->tls.web_url));
@@ -106,8 +106,7 @@ bool registration_decode(const char *id, const json_t *json, struct ox_broker_vi
                  .kafka_peer = {record_text(own, "kafkaInterBroker"), record_text(own, "kafkaInterBrokerTls")},
                  .kafka_listeners = record_text(own, "kafkaListeners"),
                  .zone = record_text(own, "zone"),
-                 .any_address = ox_json_true(own, "anyAddress"),
-                 .knows_origins = ox_json_true(own, "knowsOrigins")},
+                 .any_address = ox_json_true(own, "anyAddress")},
         .version = record_text(json, "brokerVersionString"),
         .storage = ox_json_text(own, "storage"),
         .started_ms = (uint64_t)ox_json_int_or(own, "startedAt", ox_json_int(json, "startTimestamp")),

@@ -2,14 +2,14 @@
 //
 // The value is Pulsar's broker data. Its foreign "loadManagerClassName" keeps Pulsar from assigning bundles to Oxbow.
 // The member "oxbow" holds {"channel":1,"nodeId":N,"draining":false,"storage":"..."}, the advertised listeners, and
-// "kafkaInterBroker", "kafkaInterBrokerTls", "kafkaListeners" and "anyAddress", which earlier releases neither write nor read.
+// "kafkaInterBroker", "kafkaInterBrokerTls", "kafkaListeners" and "anyAddress".
 // "zone" there is its brokerZone, if it has one.
 // "metadataMove":1 there says that the broker takes part in a live move of the metadata.
-// "knowsOrigins":true there says that it recognises record batches from other clusters (ox_broker_info).
+// "knowsOrigins":true there is for release 0.6.0, which otherwise accepts no record batches from other clusters.
 // A guest's has "guest" (the digest of its settings) and "startedAt" there. Its "startTimestamp" is 0, because Pulsar sends all lookups to the
 // load manager of its newest broker, and it offers to serve no topics, so that Pulsar places none on it.
-// "links" there is described in link_report.h. With "yielding":true, "draining" is true as well, so that earlier
-// releases give the broker no bundles, and "drained" holds the operator's mark.
+// "links" there is described in link_report.h. With "yielding":true, "draining" is true as well, and "drained"
+// holds the operator's mark.
 // A version that cannot share a cluster with this one must raise "channel".
 #ifndef MOVE_OWNERSHIP_RECORDS_REGISTRATION_H
 #define MOVE_OWNERSHIP_RECORDS_REGISTRATION_H

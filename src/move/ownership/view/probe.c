@@ -2,10 +2,8 @@
 #include "client/http/call.h"
 #include "move/ownership/view/view.h"
 
-#define PROBE_PATH "/status.html?fromBroker=%s" // release 0.5.0 says "true" instead of its id
-#define HEALTH_PATH "/admin/v2/brokers/health"
+#define PROBE_PATH "/status.html?fromBroker=%s"
 #define PROBE_TIMEOUT_TICKS (3 * TICKS_PER_SEC)
-#define HEALTHY_AGE_MS 30000        // release 0.4.0 fails its health check within its default session timeout
 #define UNCONFIRMED_NS (2 * OX_SEC) // from then on, the lease needs to know of each response
 
 struct probe {
@@ -14,7 +12,6 @@ struct probe {
     struct ox_credentials credentials;
     struct ox_http_call http;
     uint64_t sent_ns;
-    bool asks_health;
 };
 
 json_t *ox_ownership_answer_probe(const struct ox_ownership *o)
@@ -34,7 +31,7 @@ static void probe_note_session(struct probe *p)
 {
     struct ox_ownership *o = p->ownership;
     json_auto_t *answer = ox_json_parse(ox_buf_static(ox_str_get(&p->http.body), p->http.body.len));
-    json_int_t age_ms = p->asks_health ? HEALTHY_AGE_MS : ox_json_int(answer, "sessionConfirmedMsAgo");
+    json_int_t age_ms = ox_json_int(answer, "sessionConfirmedMsAgo");
     if (age_ms > 0 && (uint64_t)age_ms < p->sent_ns / OX_MS)
         o->peer_confirmed_ns = OX_MAX(o->peer_confirmed_ns, p->sent_ns - (uint64_t)age_ms * OX_MS);
 }
@@ -46,10 +43,9 @@ static void probe_done(struct ox_op *op)
     struct ox_ownership *o = p->ownership;
     if (p->link) {
         p->link->probe = NULL;
-        p->link->healthy = p->http.status == 200;
         if (op->err == OX_OK)
             p->link->silent_ticks = p->link->alive_ticks = 0;
-        if (p->link->healthy)
+        if (p->http.status == 200)
             probe_note_session(p);
     }
     o->probes--;
@@ -59,7 +55,7 @@ static void probe_done(struct ox_op *op)
     ox_free(p);
 }
 
-// Both routes are public, so the request carries no token or password.
+// The route is public, so the request carries no token or password.
 static void probe_start(struct ox_ownership *o, struct member *m)
 {
     struct ox_owners anonymous = o->shard->owners;
@@ -67,15 +63,14 @@ static void probe_start(struct ox_ownership *o, struct member *m)
     *p = (struct probe){.ownership = o,
                         .link = &m->link,
                         .credentials.tls = anonymous.credentials ? anonymous.credentials->tls : NULL,
-                        .sent_ns = ox_now_ns(o->loop),
-                        .asks_health = !m->report.exists};
+                        .sent_ns = ox_now_ns(o->loop)};
     anonymous.credentials = &p->credentials;
     m->link.probe_ticks = 0;
     o->probes++;
     ox_op_init(&p->http.op, o->loop, probe_done, "ownership.probe");
     OX_CLEANUP(ox_free_ptr)
     char *path = ox_asprintf(PROBE_PATH, o->self);
-    ox_owners_http_call(&anonymous, &m->view.info, &p->http, "GET", p->asks_health ? HEALTH_PATH : path, NULL);
+    ox_owners_http_call(&anonymous, &m->view.info, &p->http, "GET", path, NULL);
 }
 
 void probes_tick(struct ox_ownership *o, bool tls_is_late)
@@ -90,7 +85,6 @@ void probes_tick(struct ox_ownership *o, bool tls_is_late)
         else if (!link->probe && link->probe_ticks >= TICKS_PER_SEC)
             probe_start(o, m);
         link->silent_ticks += link->probe || link->silent_ticks;
-        link->healthy_ticks = link->healthy ? link->healthy_ticks + 1 : 0;
     }
 }
 

@@ -12,11 +12,9 @@
 
 // What this broker has seen of another one's process.
 struct peer_link {
-    struct probe *probe;    // the request in flight, or NULL
-    uint64_t probe_ticks;   // since the last request began
-    uint64_t silent_ticks;  // since the first request that has had no response, or 0
-    uint64_t healthy_ticks; // of a release without link reports: since its health check last failed
-    bool healthy;           // likewise: by its last response
+    struct probe *probe;   // the request in flight, or NULL
+    uint64_t probe_ticks;  // since the last request began
+    uint64_t silent_ticks; // since the first request that has had no response, or 0
 
     // For protocol/links.h.
     uint64_t alive_ticks; // since it has shown that it is alive although it is silent, or 0

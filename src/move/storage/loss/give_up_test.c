@@ -781,7 +781,6 @@ static void test_a_superseded_compacted_ledger_is_no_loss(void **state)
     assert_false(cluster_logged(&r->t.c, "mledger.given_up"));
 }
 
-// Release 0.3.0 refuses a kind that it does not know, but would ignore the ranges of a compacted ledger.
 static void test_an_older_owner_cannot_take_a_salvage_for_the_loss_of_a_whole_ledger(void **state)
 {
     struct rig *r = *state;
@@ -897,19 +896,6 @@ static void test_unregister_refuses_a_cluster_that_another_broker_writes_to(void
     ox_router_activate(&r->t.other->router, storage_place_find(r->t.other->st, "b")->index);
     assert_err(broker_unregister(r->t.leader, "b"), OX_E_CONFLICT);
     assert_false(is_safe(r, "b"));
-}
-
-// Before the first switch, such a broker writes wherever its own configuration says.
-static void test_unregister_refuses_while_a_broker_does_not_say_where_it_writes(void **state)
-{
-    struct rig *r = *state;
-    assert_err(broker_register(r->t.leader, "b", "sim:b"), OX_OK);
-    assert_err(broker_register(r->t.leader, "c", "sim:c"), OX_OK);
-    r->t.peers[2].omits_active = true;
-    assert_err(broker_unregister(r->t.leader, "c"), OX_E_CONFLICT);
-    assert_false(is_safe(r, "c"));
-    broker_switch_done(r->t.leader, "b");
-    assert_err(broker_unregister(r->t.leader, "c"), OX_OK);
 }
 
 static void test_unregister_keeps_the_primary_of_a_loss_that_was_not_listed(void **state)
@@ -1327,7 +1313,6 @@ int main(void)
         TEST(test_unregister_waits_until_losses_elsewhere_are_given_up),
         TEST(test_unregister_keeps_the_only_storage_that_is_open),
         TEST(test_unregister_refuses_a_cluster_that_another_broker_writes_to),
-        TEST(test_unregister_refuses_while_a_broker_does_not_say_where_it_writes),
         TEST(test_unregister_keeps_the_primary_of_a_loss_that_was_not_listed),
         TEST(test_unregister_keeps_a_copy_that_completes_a_damaged_primary),
         TEST(test_unregister_says_how_to_release_a_dead_primary_of_damaged_copies),

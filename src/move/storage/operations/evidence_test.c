@@ -49,7 +49,7 @@ static struct ox_sim_store *store(struct scene *s, uint32_t place)
     return place == OLD ? s->r.w.store : s->r.w.other_store;
 }
 
-// As earlier releases list it: without a count or a digest.
+// Stored by earlier releases: a listing without a count or a digest.
 static void add_compacted(struct scene *s, int64_t id, bool open)
 {
     struct world *w = &s->r.w;

@@ -275,7 +275,7 @@ static void test_giving_up_a_replaced_compacted_ledger_keeps_the_one_in_use(void
     restart_and_load(r);
 }
 
-// A broker asks for this if it cannot read the ledger in use either, or if it is of release 0.3.0.
+// A broker asks for this if it cannot read the ledger in use either.
 static void test_losing_a_replaced_compacted_ledger_whole_keeps_the_one_in_use(void **state)
 {
     struct rig *r = *state;

@@ -5,8 +5,7 @@
 #include "wire/records/offsets.h"
 
 #define GIVE_UP_LOSSES_MAX OX_ML_WALK_ITEMS
-// The kind of a compacted ledger that is to be salvaged; without ranges, it is superseded. Release 0.3.0 refuses this
-// kind. It would ignore the ranges of the kind "compacted", and drop the whole ledger.
+// The kind of a compacted ledger that is to be salvaged; without ranges, it is superseded.
 #define GIVE_UP_SALVAGE "salvage"
 
 static const char *const give_up_kinds[] = {

@@ -33,8 +33,6 @@ struct storage_poll {
     struct ox_op op;        // OK: every broker follows this epoch and passes the checks. Otherwise CONFLICT, with `why`
     bool reread;            // in: each broker first reads all records again
     bool stamps;            // in: each broker stamps its new ledgers from now on
-    bool tiering;           // in: each broker must know the cold tier
-    bool buckets;           // in: each broker must know buckets, whatever its epoch
     const char *writable;   // in, or NULL: each broker must be able to write to this place, whatever its epoch
     const char *unused;     // in, or NULL: no broker may have a ledger of this place open
     bool allows_readers;    // in: open ledgers do not count as a use of `unused`

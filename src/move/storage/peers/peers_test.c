@@ -447,28 +447,6 @@ static void test_a_name_that_is_registered_again_means_the_new_cluster_everywher
     rig_check_and_fini(&r, "1 2 3 4 5");
 }
 
-static void test_no_bucket_is_registered_beside_an_earlier_release(void **state)
-{
-    (void)state;
-    for (int is_first = 0; is_first < 2; is_first++) {
-        struct team t;
-        team_init(&t, 1);
-        t.peers[2].omits_tiers = true;
-        if (!is_first)
-            assert_err(broker_register(t.leader, "b", "sim:b"), OX_OK);
-        assert_err(broker_register(t.leader, "cloud", "s3:c"), OX_E_CONFLICT);
-        assert_true(broker_says(t.leader, "broker broker-2"));
-        assert_true(broker_says(t.leader, "runs an earlier release, which cannot use buckets: upgrade it first"));
-        assert_null(storage_place_find(t.leader->st, "cloud"));
-        t.peers[2].omits_tiers = false;
-        t.peers[2].silent = true;
-        assert_err(broker_register(t.leader, "cloud", "s3:c"), OX_E_CONFLICT);
-        t.peers[2].silent = false;
-        assert_err(broker_register(t.leader, "cloud", "s3:c"), OX_OK);
-        cluster_fini(&t.c);
-    }
-}
-
 // Topics that are refused for one of Pulsar's policies would otherwise be served and trimmed.
 static void test_every_broker_remembers_pulsar_after_its_cluster_is_unregistered(void **state)
 {
@@ -556,7 +534,6 @@ int main(void)
         cmocka_unit_test(test_the_next_leader_knows_the_pause_and_the_failures),
         cmocka_unit_test(test_a_switch_is_refused_unless_every_broker_can_open_the_target),
         cmocka_unit_test(test_a_name_that_is_registered_again_means_the_new_cluster_everywhere),
-        cmocka_unit_test(test_no_bucket_is_registered_beside_an_earlier_release),
         cmocka_unit_test(test_every_broker_remembers_pulsar_after_its_cluster_is_unregistered),
         cmocka_unit_test(test_a_namespace_target_holds_on_every_broker_once_it_is_answered),
         cmocka_unit_test(test_an_embedded_store_and_a_second_broker_exclude_each_other),

@@ -26,6 +26,7 @@ static json_t *report_clusters(const struct ox_router *router)
     return clusters;
 }
 
+// Release 0.6.0 uses buckets and the cold tier only if each broker says "tiers".
 static void report_answer(struct ox_storage *st, struct ox_storage_call *c)
 {
     struct ox_ml_left left;
@@ -97,7 +98,7 @@ static void poll_take(struct storage_poll *p, const char *broker, const json_t *
 {
     const json_t *clusters = json_object_get(report, "clusters");
     const char *failed = ox_json_text(report, "failedLog");
-    if (!p->writable && !p->buckets && ox_json_int(report, "epoch") != p->st->directive.epoch)
+    if (!p->writable && ox_json_int(report, "epoch") != p->st->directive.epoch)
         poll_fail(p, "broker %s follows epoch %lld, not %lld", broker, ox_json_int(report, "epoch"),
                   (long long)p->st->directive.epoch);
     if (p->writable)
@@ -105,15 +106,8 @@ static void poll_take(struct storage_poll *p, const char *broker, const json_t *
     const char *active = ox_json_text(report, "active");
     if (p->unused && active && strcmp(active, p->unused) == 0)
         poll_fail(p, "broker %s creates its ledgers in %s", broker, p->unused);
-    if (p->unused && !active && ox_json_int(report, "epoch") == 0) // its own currentClusterName decides
-        poll_fail(p, "broker %s runs an earlier release and may create its ledgers in %s: upgrade it first", broker,
-                  p->unused);
     if (p->unused && !p->allows_readers && ox_json_int(json_object_get(clusters, p->unused), "openLedgers") > 0)
         poll_fail(p, "broker %s has ledgers of %s open", broker, p->unused);
-    if (p->tiering && !ox_json_true(report, "tiers"))
-        poll_fail(p, "broker %s runs an earlier release, which has no cold tier: upgrade it first", broker);
-    if (p->buckets && !ox_json_true(report, "tiers")) // one release has added both
-        poll_fail(p, "broker %s runs an earlier release, which cannot use buckets: upgrade it first", broker);
     p->left.logs += (uint32_t)ox_json_int(report, "logs");
     p->left.cursors += (uint32_t)ox_json_int(report, "cursors");
     p->left.failing += (uint32_t)ox_json_int(report, "failing");

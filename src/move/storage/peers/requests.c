@@ -119,7 +119,6 @@ static enum ox_err serve_drop_copy(struct serve *s)
     return OX_OK;
 }
 
-// It is a verb of its own, because an earlier release would move the ledger without the stamp.
 static enum ox_err serve_tier_ledger(struct serve *s)
 {
     return ox_json_text(s->body, "tier") ? serve_promote_ledger(s) : OX_E_INVALID;
@@ -180,14 +179,6 @@ static enum ox_err serve_roll_ledger(struct serve *s)
     return ox_ml_roll_ledger(s->st->factory, &s->op, s->log, ledger) ? OX_OK : serve_seal_ledger(s);
 }
 
-// The leader of an earlier release expects the owner to rewrite the ledger and delete its source. It repeats what is
-// refused as BUSY, so its switch goes on once an upgraded broker leads.
-static enum ox_err serve_move_compacted(struct serve *s)
-{
-    ox_str_addf(&s->call->why, "the compacted ledger of %s is moved once the leader has been upgraded", s->log);
-    return OX_E_BUSY;
-}
-
 static enum ox_err serve_give_up(struct serve *s)
 {
     storage_give_up_serve(s->st, &s->op, s->log, s->body, &s->call->answer);
@@ -208,7 +199,6 @@ static enum ox_err serve_start(struct serve *s)
         {"seal-ledger", serve_seal_ledger},
         {"promote-compacted", serve_promote_compacted},
         {"drop-compacted", serve_drop_compacted},
-        {"move-compacted", serve_move_compacted},
         {"give-up", serve_give_up},
         {"tier-ledger", serve_tier_ledger},
         {"roll-ledger", serve_roll_ledger},

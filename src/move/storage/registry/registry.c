@@ -354,8 +354,6 @@ static ox_step reg_move(struct ox_seq *s)
 static ox_step reg_open(struct ox_seq *s)
 {
     struct registering *r = reg_of(s);
-    if (s->err != OX_OK)
-        return reg_fail(s, s->err, "%s", r->poll.why);
     ox_seq_bind(s, &r->opening.op, "storage.register.open");
     storage_opening_start(&r->st->p, &r->opening, r->name, r->uri, "");
     return OX_WAIT(s, reg_opened);
@@ -395,12 +393,7 @@ static ox_step reg_begin(struct ox_seq *s)
         memcpy(r->draft.identity, p->identity, sizeof p->identity);
         return OX_GOTO(s, reg_ids);
     }
-    if (!ox_storage_uri_is_bucket(r->uri))
-        return reg_open(s);
-    r->poll = (struct storage_poll){.buckets = true}; // first, because opening a bucket writes to it
-    ox_seq_bind(s, &r->poll.op, "storage.register.releases");
-    storage_poll(st, &r->poll);
-    return OX_WAIT(s, reg_open);
+    return reg_open(s);
 }
 
 // Its entry could not be understood: it is written anew.

@@ -164,7 +164,7 @@ static ox_step change_poll(struct ox_seq *s)
         ox_str_addf(&c->call->why, "%s does not exist: create it first", change_member(c, "name"));
     if (s->err != OX_OK)
         return OX_FINISH(s, s->err);
-    c->poll = (struct storage_poll){.reread = true, .tiering = true, .writable = change_member(c, "storage")};
+    c->poll = (struct storage_poll){.reread = true, .writable = change_member(c, "storage")};
     ox_seq_bind(s, &c->poll.op, "storage.tier.poll");
     storage_poll(c->st, &c->poll);
     return OX_WAIT(s, change_polled);

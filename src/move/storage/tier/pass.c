@@ -75,7 +75,7 @@ static ox_step pass_polled(struct ox_seq *s)
 // Every broker may have to read the ledger there, also one that has joined since the rule was set.
 static ox_step pass_poll(struct tier_pass *p, const char *storage)
 {
-    p->poll = (struct storage_poll){.tiering = true, .writable = ox_strdup(storage)};
+    p->poll = (struct storage_poll){.writable = ox_strdup(storage)};
     ox_seq_bind(&p->seq, &p->poll.op, "storage.tier.usable");
     storage_poll(p->st, &p->poll);
     return OX_WAIT(&p->seq, pass_polled);

@@ -818,23 +818,23 @@ static void test_a_store_that_other_brokers_cannot_read_takes_no_ledger(void **s
     cluster_fini(&t.c);
 }
 
-static void test_no_rule_is_set_and_nothing_is_copied_beside_an_earlier_release(void **state)
+static void test_no_rule_is_set_and_nothing_is_copied_while_a_broker_is_silent(void **state)
 {
     (void)state;
     struct team t;
     team_init(&t, 7);
     world_register(&t.c);
     log_make(t.owner, LOG);
-    t.peers[2].omits_tiers = true;
+    t.peers[2].silent = true;
     assert_err(rule_set(t.leader, NS, "cold", OX_TIER_NO_LIMITS), OX_E_CONFLICT);
-    assert_says(t.leader, "upgrade it first");
-    t.peers[2].omits_tiers = false;
+    assert_says(t.leader, "did not report its state");
+    t.peers[2].silent = false;
     rule_must(t.leader, NS, MINUTE_MS, UNSET, 0);
-    t.peers[2].omits_tiers = true;
+    t.peers[2].silent = true;
     cluster_sleep(&t.c, 3 * MINUTE);
     assert_stored(&t.c, COLD, 0);
-    assert_progress(t.leader, "upgrade it first");
-    t.peers[2].omits_tiers = false;
+    assert_progress(t.leader, "did not report its state");
+    t.peers[2].silent = false;
     cluster_sleep(&t.c, 3 * MINUTE);
     assert_layout(t.leader, LOG, "c c c");
     cluster_fini(&t.c);
@@ -866,7 +866,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_a_crash_at_any_point_loses_and_leaves_nothing),
         cmocka_unit_test(test_the_next_leader_goes_on_and_the_owner_changes_the_record),
         cmocka_unit_test(test_a_store_that_other_brokers_cannot_read_takes_no_ledger),
-        cmocka_unit_test(test_no_rule_is_set_and_nothing_is_copied_beside_an_earlier_release),
+        cmocka_unit_test(test_no_rule_is_set_and_nothing_is_copied_while_a_broker_is_silent),
     };
     if (argc > 1)
         cmocka_set_test_filter(argv[1]);

@@ -24,13 +24,13 @@ enum ox_format_counting {
     OX_FORMAT_COUNTS_DECLARED,   // those that its text or descriptor declares as messages
     OX_FORMAT_COUNTS_NORMALIZED, // it has asked to normalize: none if it is Java's client, otherwise the declared ones
     OX_FORMAT_COUNTS_NONE,
-    OX_FORMAT_COUNTS_INHERITED, // as in a descriptor of release 0.4.0: all, unless the text says otherwise
+    OX_FORMAT_COUNTS_INHERITED, // Stored by 0.4.0: all, unless the text says otherwise
 };
 
 // What follows from a `map<>` before a nested message, in a text that does not say whether it counts.
 enum ox_format_ambiguity {
     OX_FORMAT_UNAMBIGUOUS,
-    OX_FORMAT_MIGRATED,   // the descriptor has the text's indexes, whereas release 0.4.0 would have served others
+    OX_FORMAT_MIGRATED,   // the descriptor has the text's indexes. Stored by 0.4.0: records with other indexes
     OX_FORMAT_UNREADABLE, // some indexes of the descriptor name no message in the text
     OX_FORMAT_MISLEADING, // one names another message there
 };

@@ -21,7 +21,7 @@ template <class Call> protobuf_result guard(protobuf_sink why, Call call)
     }
 }
 
-// Release 0.4.0 printed the same lines without the note, and numbers as `1e+30` and `- 2`. Other registries put an
+// Stored by 0.4.0: the same lines without the note, and numbers as `1e+30` and `- 2`. Other registries put an
 // empty line before nested messages.
 bool text_is_ambiguous(string_view text, const string &canonical)
 {
@@ -57,7 +57,7 @@ bool indexes_mislead(const Schema &schema, const vector<const Descriptor *> &typ
     return false;
 }
 
-// A text that release 0.4.0 has served or printed keeps the descriptor that it had there.
+// Stored by 0.4.0: a text that it has served or printed keeps the descriptor that it had there.
 void schema_settle_indexes(Schema &schema, const ox_format_source &source, string_view text)
 {
     auto types = ALL(schema.file, message_type);

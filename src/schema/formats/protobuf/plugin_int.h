@@ -80,7 +80,7 @@ struct Schema {
     std::set<string, std::less<>> spelled_entries; // the messages whose text has `option map_entry`
     std::set<string> missing_imports;              // of a stored schema; the pool has empty files for them
     bool is_stored = false, is_descriptor = false;
-    enum { DECLARED, NONE, EVERY } counted_entries = DECLARED; // EVERY only in an ambiguous text from release 0.4.0
+    enum { DECLARED, NONE, EVERY } counted_entries = DECLARED; // Stored by 0.4.0: EVERY, in an ambiguous text
     string canonical, normalized;
     string ambiguity; // see OX_FORMAT_AMBIGUITY
 
@@ -111,7 +111,7 @@ struct Schema {
     }
 };
 
-// Ends a text in which `map<>` precedes a message. Such a text of release 0.4.0 lacks it, and has other indexes.
+// Ends a text in which `map<>` precedes a message. Stored by 0.4.0: such a text without it, and with other indexes.
 constexpr string_view INDEX_NOTE = "\n// Message indexes do not count maps.\n";
 
 struct Value {
