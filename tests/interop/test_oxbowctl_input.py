@@ -84,6 +84,14 @@ def test_json_file_with_a_byte_order_mark(ctl):
     assert "http://a.example" in ctl("clusters", "get", "windows")[0]
 
 
+def test_a_time_needs_a_zone_and_must_exist(ctl):
+    command = "topics", "get-message-id", "t", "--print-request", "--datetime"
+    for time in ("1500", "1970-01-01T00:00:01.5Z", "1970-01-01T02:00:01.5+02:00"):
+        assert "/messageid/1500" in ctl(*command, time)[0]
+    for time in ("2026-02-31T00:00:00Z", "2026-01-31T00:00:00"):
+        assert "expects a time" in ctl(*command, time, status=2)[1]
+
+
 def test_defaults_of_options_do_not_override_a_json_file(ctl):
     ctl("clusters", "create", "tls", "--cluster-config-file", "/dev/stdin", stdin=b'{"brokerClientTlsEnabled": true}')
     assert json.loads(ctl("-o", "json", "clusters", "get", "tls")[0])["brokerClientTlsEnabled"] is True

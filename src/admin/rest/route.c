@@ -84,8 +84,8 @@ static void route_call(struct admin_request *r, const struct admin_route *route,
     if (m->topic && !route_parse_topic(r, m->topic))
         return;
     admin_warn_if_not_enforced(r);
-    if (strncmp(ox_str_get(&r->body), "\xef\xbb\xbf", 3) == 0)
-        memset(r->body.data, ' ', 3); // the byte order mark of a JSON file that was saved on Windows
+    if (r->body.len) // a JSON file that was saved on Windows may have a mark
+        memset(r->body.data, ' ', ox_byte_order_mark_len(r->body.data));
     if (admin_require_permission(r))
         admin_scope_enter(r);
 }
