@@ -10,8 +10,8 @@ import pytest
 from binaries import BUILD
 from deviations import Needed, fixed_owners
 from mirroring import EARLIEST, Log, until
+from pulsar_admin import GOLDEN, lacks
 from rest import request, topic_path
-from test_pulsar_admin import GOLDEN, lacks
 from waiting import wait_for
 
 NS = "namespaces/public/default"

@@ -4,14 +4,14 @@ import json
 import re
 from pathlib import Path
 
+import java_client
 import jvm
 import pulsar_admin
 import pytest
 import schemas
-import test_java
 from oxbowd import SMALL
+from pulsar_admin import GOLDEN, differs
 from handover import ONE_BOOKIE, SMALL_BUCKETS, fill_with_pulsar, java, site, tree  # noqa: F401 (fixtures)
-from test_pulsar_admin import GOLDEN, differs
 from toolchain import need
 
 pytestmark = pytest.mark.soak
@@ -51,7 +51,7 @@ def without_removed(value):
 
 def test_the_classic_java_client(new_broker, jars):
     broker = new_broker.start(*SMALL)
-    assert set(re.findall(r"^ok (\w+)", run(test_java.SOURCE, broker.url), re.M)) == set(test_java.NAMES)
+    assert set(re.findall(r"^ok (\w+)", run(java_client.SOURCE, broker.url), re.M)) == set(java_client.NAMES)
     schemas.run_java(jars, broker.url, *schemas.JAVA_SCENARIOS)
 
 

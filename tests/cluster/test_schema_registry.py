@@ -6,10 +6,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import schemas
+from java_client import client_jars
 from oxbowd import CRASH_STATUS
 from schema_calls import BROKEN, GOLDEN, V0, V1, transcript
 from schemas import Topic, attached, avro
-from test_java import jars  # noqa: F401
 from waiting import wait_for
 
 
@@ -60,9 +60,9 @@ def test_ledger_of_a_crashed_registration_is_deleted(broker, cluster_a):
 
 
 @pytest.mark.soak
-def test_pulsar_and_oxbow_on_bookies_give_the_recorded_answers(peers, zookeeper, chroot, cluster_a, broker, jars):  # noqa: F811
+def test_pulsar_and_oxbow_on_bookies_give_the_recorded_answers(peers, zookeeper, chroot, cluster_a, broker):
     pulsar = peers.pulsar(zookeeper, f"{chroot}-pulsar", cluster_a)
     for server in (attached(pulsar), broker):
         assert transcript(server) == json.loads(GOLDEN.read_text())
-        schemas.run_java(jars, server.url, *schemas.JAVA_SCENARIOS)
+        schemas.run_java(client_jars(), server.url, *schemas.JAVA_SCENARIOS)
     pulsar.kill()

@@ -23,6 +23,7 @@ FILES = HERE / "golden" / "schema_files"
 PROGRAM = HERE / "java" / "admin" / "Admin.java"
 QUIET = pulsar.ConsoleLogger(pulsar.LoggerLevel.Error)
 ACTS = ("SEND", "SUBSCRIBE", "CLOSE")
+GOLDEN = HERE / "golden" / "pulsar_admin.json"
 
 
 class Call:
@@ -246,3 +247,26 @@ MASKS = [(re.compile(pattern), word) for pattern, word in (
     (r"(Failed to delete .* Exception: [\w.$]+).*", r"\1"),
     (r"(terminated at |messages before )\d+:", r"\1L:"),
 )]
+
+
+def lacks(wanted, given, where="the answer"):
+    """What `given` has not that was wanted, or None. Members that only ours has are no fault."""
+    if isinstance(wanted, dict) and isinstance(given, dict):
+        missing = [f"{where} has no {name}" for name in wanted if name not in given]
+        return next(iter(missing), None) or next(filter(None, (lacks(wanted[name], given[name], f"{where}.{name}") for name in wanted)), None)
+    if isinstance(wanted, list) and isinstance(given, list) and len(wanted) == len(given):
+        return next(filter(None, (lacks(a, b, where) for a, b in zip(wanted, given))), None)
+    return None if wanted == given else f"{where} is {json.dumps(given)[:300]}, Pulsar's {json.dumps(wanted)[:300]}"
+
+
+def statuses(requests):
+    return [(method, path, status) for method, path, _, status in requests]
+
+
+def differs(golden, answer):
+    """What is wrong with an answer, or None."""
+    if statuses(golden[2]) != statuses(answer[2]):
+        return f"requests {statuses(answer[2])}, with Pulsar {statuses(golden[2])}"
+    if golden[1] != answer[1]:
+        return f"exit status {answer[1]}, with Pulsar {golden[1]}"
+    return lacks(golden[3], answer[3])

@@ -1,8 +1,6 @@
 """Pulsar's Python client, and the steps that many tests take with it."""
 
 import pulsar
-from rest import topic_path
-from waiting import wait_for
 
 QUIET = pulsar.ConsoleLogger(pulsar.LoggerLevel.Error)
 WAIT_MS = 10000
@@ -31,14 +29,6 @@ def send_numbers(client, topic, count, **options):
 
 def numbers(first, end):
     return [str(i).encode() for i in range(first, end)]
-
-
-def compact(broker, topic):
-    path = topic_path(topic) + "/compaction"
-    assert broker.rest("PUT", path).status == 204
-    wait_for(lambda: broker.rest("GET", path).json()["status"] != "RUNNING", "compaction has ended")
-    status = broker.rest("GET", path).json()
-    assert status == {"status": "SUCCESS", "lastError": ""}
 
 
 def read_all(client, topic, **options):

@@ -10,7 +10,7 @@ import time
 import pulsar
 import pytest
 from binaries import oxbowctl
-from oxbowd import SMALL, Broker, end
+from oxbowd import SMALL, checked_broker
 from python_client import new_client
 from rawpulsar import command, frame
 from secured import SETTINGS, Caller, encode, settings, token
@@ -48,9 +48,8 @@ def assert_refused(caller, reason):
 
 @pytest.fixture(scope="module")
 def broker(tmp_path_factory):
-    with Broker(tmp_path_factory.mktemp("logins")) as started:
+    with checked_broker(tmp_path_factory.mktemp("logins")) as started:
         yield started.start(*SMALL, *settings(authenticationProviders="token, basic", basicAuthConf=inline(USERS)))
-        end(started)
 
 
 BAD_TOKENS = [

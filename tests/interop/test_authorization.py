@@ -1,7 +1,7 @@
 """Grants, their revocation, proxies and the audit log."""
 
 import pytest
-from oxbowd import SMALL, Broker, end
+from oxbowd import SMALL, checked_broker
 from secured import settings, token
 from verdicts import caller
 from waiting import wait_for
@@ -11,9 +11,8 @@ DENIED = "AuthorizationError"
 
 @pytest.fixture(scope="module")
 def broker(tmp_path_factory):
-    with Broker(tmp_path_factory.mktemp("grants")) as started:
+    with checked_broker(tmp_path_factory.mktemp("grants")) as started:
         yield started.start(*SMALL, *settings(proxyRoles="proxy", authorizationAllowWildcardsMatching=True))
-        end(started)
 
 
 @pytest.fixture

@@ -9,7 +9,7 @@ import zlib
 import pulsar
 import pytest
 from oxbowd import SMALL
-from python_client import compact, new_client, read_all
+from python_client import new_client, read_all
 from rawpulsar import Connection, command, crc32c, encode, frame, message_part
 from rest import topic_path
 from waiting import wait_for
@@ -99,7 +99,7 @@ def test_deleted_key_does_not_survive_in_a_batch(shared_broker, client, raw, top
     ask(raw, producer(topic), "producer_success")
     send(raw, 0, payload, **metadata)
     send(raw, 2, b"", partition_key="k", null_value=1)
-    compact(shared_broker, topic)
+    shared_broker.compact(topic)
     assert read_all(client, topic) == [("j", "v")]
 
 
@@ -127,7 +127,7 @@ def test_tombstones_stay_after_a_batch_that_compaction_cannot_read(shared_broker
     send(raw, 3, b"", partition_key="k")
     for sequence_id in (4, 5):
         send(raw, sequence_id, partition_key="last")
-        compact(shared_broker, topic)
+        shared_broker.compact(topic)
     ask(raw, subscribe(topic, read_compacted=1), "success")
     raw.send("flow", consumer_id=1, message_permits=10)
     for sequence_id in (1, 3, 5):

@@ -4,7 +4,7 @@ import pytest
 
 from aftermath import restart_without
 from oxbowd import SMALL
-from python_client import WAIT_MS, compact, new_client, read_all
+from python_client import WAIT_MS, new_client, read_all
 from rest import topic_path
 from storage_moves import clusters, register, release, safe
 from waiting import wait_for
@@ -23,11 +23,11 @@ def send(client, topic, messages, **options):
 def test_compaction_leaves_the_last_of_each_key(shared_broker, client, topic, batching):
     send(client, topic, [("a", "1"), ("b", "1"), (None, "nokey"), ("a", "2"), ("c", "1"), ("c", "")], batching_enabled=batching)
     assert shared_broker.rest("GET", topic_path(topic) + "/compaction").json()["status"] == "NOT_RUN"
-    compact(shared_broker, topic)
+    shared_broker.compact(topic)
     assert read_all(client, topic) == [("b", "1"), ("a", "2")]
     send(client, topic, [("b", "2")])
     assert read_all(client, topic) == [("b", "1"), ("a", "2"), ("b", "2")]
-    compact(shared_broker, topic)
+    shared_broker.compact(topic)
     assert read_all(client, topic) == [("a", "2"), ("b", "2")]
     reader = client.create_reader(topic, pulsar.MessageId.earliest)
     assert len([reader.read_next(WAIT_MS) for _ in range(7)]) == 7  # who does not ask for it gets everything
@@ -37,22 +37,22 @@ def test_compaction_leaves_the_last_of_each_key(shared_broker, client, topic, ba
 @pytest.mark.parametrize("compression", [pulsar.CompressionType.LZ4, pulsar.CompressionType.ZSTD, pulsar.CompressionType.ZLib, pulsar.CompressionType.SNAPPY])
 def test_compaction_of_compressed_batches(shared_broker, client, topic, compression):
     send(client, topic, [(f"k{i % 7}", f"v{i}" + "x" * 200) for i in range(100)], batching_enabled=True, compression_type=compression)
-    compact(shared_broker, topic)
+    shared_broker.compact(topic)
     assert read_all(client, topic) == [(f"k{i % 7}", f"v{i}" + "x" * 200) for i in range(93, 100)]
 
 
 # fault: P06
 def test_last_message_a_tombstone(shared_broker, client, topic):  # the reader must not wait for it
     send(client, topic, [("a", "1"), ("b", "1"), ("b", "")])
-    compact(shared_broker, topic)
+    shared_broker.compact(topic)
     assert read_all(client, topic) == [("a", "1")]
-    compact(shared_broker, topic)
+    shared_broker.compact(topic)
     assert read_all(client, topic) == [("a", "1")]
 
 
 def test_durable_consumer_reads_compacted(shared_broker, client, topic):
     send(client, topic, [("a", "1"), ("b", "1"), ("a", "2"), ("c", "1")])
-    compact(shared_broker, topic)
+    shared_broker.compact(topic)
 
     def subscribe():
         return client.subscribe(topic, "s", is_read_compacted=True, initial_position=pulsar.InitialPosition.Earliest)
@@ -70,7 +70,7 @@ def test_durable_consumer_reads_compacted(shared_broker, client, topic):
 
 def test_reader_goes_back_and_stays_at_the_end(shared_broker, client, topic):
     send(client, topic, [("a", "1"), ("b", "1"), ("a", "2"), ("c", "1")])
-    compact(shared_broker, topic)
+    shared_broker.compact(topic)
     reader = client.create_reader(topic, pulsar.MessageId.earliest, is_read_compacted=True)
     first = [reader.read_next(WAIT_MS) for _ in range(3)]
     assert [m.data() for m in first] == [b"1", b"2", b"1"] and not reader.has_message_available()
@@ -87,7 +87,7 @@ def test_reader_goes_back_and_stays_at_the_end(shared_broker, client, topic):
 
 def test_table_view(shared_broker, client, topic):
     send(client, topic, [(f"k{i % 5}", str(i)) for i in range(50)])
-    compact(shared_broker, topic)
+    shared_broker.compact(topic)
     view = client.create_table_view(topic)
     assert len(view) == 5 and view.get("k4") == b"49"
     send(client, topic, [("k4", "new"), ("k9", "late")])
@@ -99,7 +99,7 @@ def test_table_view(shared_broker, client, topic):
 def test_compacted_topic_survives_kill_and_restart(broker, topic):
     client = new_client(broker)
     send(client, topic, [(f"k{i % 10}", str(i)) for i in range(200)])
-    compact(broker, topic)
+    broker.compact(topic)
     send(client, topic, [("k3", "after")])
     want = [(f"k{i % 10}", str(i)) for i in range(190, 200)] + [("k3", "after")]
     assert read_all(client, topic) == want
@@ -108,7 +108,7 @@ def test_compacted_topic_survives_kill_and_restart(broker, topic):
     broker.start()
     client = new_client(broker)
     assert read_all(client, topic) == want
-    compact(broker, topic)
+    broker.compact(topic)
     assert sorted(read_all(client, topic)) == sorted(want[:3] + want[4:])
     client.close()
 
@@ -118,7 +118,7 @@ def test_killed_in_the_middle_of_a_compaction(new_broker, topic, step):
     new_broker.start()
     client = new_client(new_broker)
     send(client, topic, [("a", "1"), ("b", "1"), ("a", "2")], batching_enabled=True)
-    compact(new_broker, topic)
+    new_broker.compact(topic)
     send(client, topic, [("b", "2"), ("c", "1")])
     client.close()
     new_broker.restart("kill", crash_point=f"compaction.after_{step}")
@@ -131,7 +131,7 @@ def test_killed_in_the_middle_of_a_compaction(new_broker, topic, step):
     client = new_client(new_broker)
     got = read_all(client, topic)
     assert got in ([("a", "2"), ("b", "2"), ("c", "1")], [("b", "1"), ("a", "2"), ("b", "2"), ("c", "1")])
-    compact(new_broker, topic)
+    new_broker.compact(topic)
     assert read_all(client, topic) == [("a", "2"), ("b", "2"), ("c", "1")]
     client.close()
 
@@ -143,7 +143,7 @@ def test_compacted_topics_move_with_the_storage(new_broker, topic):
     topics, want = (topic, topic + "-unloaded"), [("b", "1"), ("a", "2")]
     for name in topics:
         send(client, name, [("a", "1"), ("b", "1"), ("a", "2")])
-        compact(new_broker, name)
+        new_broker.compact(name)
     client.close()
     assert new_broker.rest("PUT", topic_path(topics[1]) + "/unload").status == 204
     register(new_broker, "big", f"embedded:{new_broker.folder}/big")

@@ -18,7 +18,6 @@ import pulsar_admin
 from binaries import oxbowctl
 from oxbowd import SMALL, TROUBLE, Broker
 
-GOLDEN = pulsar_admin.HERE / "golden" / "pulsar_admin.json"
 OWN_CALLS = pulsar_admin.HERE / "golden" / "oxbowctl_calls.txt"
 PARTS = 10
 
@@ -128,7 +127,7 @@ def own(broker, recording):
 @pytest.mark.parametrize("part", range(PARTS))
 def test_command_lines_are_understood(recording, part):
     """Status 2, wrong usage, is for what pulsar-admin refuses too."""
-    golden = json.loads(GOLDEN.read_text())
+    golden = json.loads(pulsar_admin.GOLDEN.read_text())
     known = len(recording.done)
     size = -(-len(golden) // PARTS)
     for call, status, _, _, said in recording.advance(size)[known:]:
@@ -186,7 +185,7 @@ def differs(wanted, seen):
 
 def beside(recorded):
     """(what pulsar-admin did, what oxbowctl did)"""
-    golden = json.loads(GOLDEN.read_text())
+    golden = json.loads(pulsar_admin.GOLDEN.read_text())
     assert [one[0] for one in golden] == [call.line for call, *_ in recorded], "golden/pulsar_admin.json is not of these calls: record it anew with capture_pulsar_admin.py"
     return zip(golden, recorded)
 

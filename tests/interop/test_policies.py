@@ -6,7 +6,7 @@ from pathlib import Path
 import pulsar
 import pytest
 
-from oxbowd import SMALL, end
+from oxbowd import SMALL, checked_broker
 from python_client import new_client
 from waiting import wait_for
 
@@ -21,11 +21,9 @@ QUICK = (*SMALL, "backlogQuotaCheckIntervalInSeconds=1", "brokerDeleteInactiveTo
 
 @pytest.fixture(scope="module")
 def quick_broker(tmp_path_factory):
-    from oxbowd import Broker
-    with Broker(tmp_path_factory.mktemp("broker")) as broker:
+    with checked_broker(tmp_path_factory.mktemp("broker")) as broker:
         broker.start(*QUICK)
         yield broker
-        end(broker)
 
 
 @pytest.fixture

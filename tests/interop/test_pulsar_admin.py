@@ -12,9 +12,9 @@ import restgen
 import pulsar_admin
 from binaries import BUILD
 from oxbowd import SMALL, Broker
+from pulsar_admin import GOLDEN, differs
 from toolchain import need
 
-GOLDEN = pulsar_admin.HERE / "golden" / "pulsar_admin.json"
 SERVED = ("clusters", "ns-isolation-policy", "brokers", "broker-stats", "tenants", "namespaces", "topics", "topicPolicies", "bookies", "schemas")
 LATER = {
     "resourcegroups": "see REFUSED", "resource-quotas": "see REFUSED",
@@ -88,29 +88,6 @@ def tool(outcome):
 
 
 # ---- the answers
-
-
-def lacks(wanted, given, where="the answer"):
-    """What `given` has not that was wanted, or None. Members that only ours has are no fault."""
-    if isinstance(wanted, dict) and isinstance(given, dict):
-        missing = [f"{where} has no {name}" for name in wanted if name not in given]
-        return next(iter(missing), None) or next(filter(None, (lacks(wanted[name], given[name], f"{where}.{name}") for name in wanted)), None)
-    if isinstance(wanted, list) and isinstance(given, list) and len(wanted) == len(given):
-        return next(filter(None, (lacks(a, b, where) for a, b in zip(wanted, given))), None)
-    return None if wanted == given else f"{where} is {json.dumps(given)[:300]}, Pulsar's {json.dumps(wanted)[:300]}"
-
-
-def statuses(requests):
-    return [(method, path, status) for method, path, _, status in requests]
-
-
-def differs(golden, answer):
-    """What is wrong with an answer, or None."""
-    if statuses(golden[2]) != statuses(answer[2]):
-        return f"requests {statuses(answer[2])}, with Pulsar {statuses(golden[2])}"
-    if golden[1] != answer[1]:
-        return f"exit status {answer[1]}, with Pulsar {golden[1]}"
-    return lacks(golden[3], answer[3])
 
 
 def test_answers_are_those_of_pulsar(answers):

@@ -8,13 +8,13 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 import schemas
 from binaries import BUILD
+from java_client import client_jars
 from oxbowd import CRASH_STATUS, SMALL
 from pulsar import InitialPosition
 from python_client import new_client
 from recorded import with_recorded_data
 from schema_calls import BROKEN, GOLDEN, V0, V1, transcript
 from schemas import Topic, avro, primitive
-from test_java import jars  # noqa: F401
 from waiting import wait_for
 
 REFUSED = "IncompatibleSchema"
@@ -37,11 +37,11 @@ def test_answers_are_those_of_pulsar(shared_broker):
     assert not wrong, "\n".join(wrong)
 
 
-def test_typed_java_clients(shared_broker, jars):  # noqa: F811
-    schemas.run_java(jars, shared_broker.url, *schemas.JAVA_SCENARIOS)
+def test_typed_java_clients(shared_broker):
+    schemas.run_java(client_jars(), shared_broker.url, *schemas.JAVA_SCENARIOS)
 
 
-def test_typed_messages_of_the_first_release_stay_readable(new_broker, jars):  # noqa: F811
+def test_typed_messages_of_the_first_release_stay_readable(new_broker):
     broker = with_recorded_data(new_broker, "0.1.0-first/typed").start(*schemas.RELEASE_SETTINGS).restart()
     with contextlib.closing(new_client(broker)) as client:
         for topic, schema, value in schemas.python_samples():
@@ -49,7 +49,7 @@ def test_typed_messages_of_the_first_release_stay_readable(new_broker, jars):  #
             client.create_producer(topic, schema=schema).send(value)
             again = client.subscribe(topic, "again", schema=schema, initial_position=InitialPosition.Earliest)
             assert [again.receive(30_000).value() for _ in range(2)] == [value, value]
-    schemas.run_java(jars, broker.url, "afterUpgrade")
+    schemas.run_java(client_jars(), broker.url, "afterUpgrade")
 
 
 def test_concurrent_producers_of_all_partitions_get_one_version(orders):

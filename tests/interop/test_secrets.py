@@ -8,7 +8,7 @@ from urllib.parse import quote
 
 import pytest
 from binaries import run
-from oxbowd import SMALL, Broker, end
+from oxbowd import SMALL, checked_broker
 from secured import BROKER_LOGIN, Caller, settings, token
 from waiting import wait_for
 
@@ -56,9 +56,8 @@ def slips(key, value):
 
 @pytest.fixture(scope="module")
 def broker(tmp_path_factory):
-    with Broker(tmp_path_factory.mktemp("secrets")) as started:
+    with checked_broker(tmp_path_factory.mktemp("secrets")) as started:
         yield started.start(*SMALL, *settings(logLevel="debug"))
-        end(started)
 
 
 def test_settings_that_sound_secret_are_marked():

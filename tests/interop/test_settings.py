@@ -11,7 +11,7 @@ import pulsar
 import pytest
 
 from binaries import BUILD, is_sanitized
-from oxbowd import SMALL, Broker, end
+from oxbowd import SMALL, Broker, checked_broker
 from python_client import new_client
 from waiting import wait_for
 
@@ -191,10 +191,9 @@ def test_dynamic_settings_outlive_a_kill_and_are_stronger_than_the_file(configur
 
 @pytest.fixture(scope="module")
 def running(tmp_path_factory):
-    with Broker(tmp_path_factory.mktemp("broker")) as broker:
+    with checked_broker(tmp_path_factory.mktemp("broker")) as broker:
         broker.start(*SMALL)
         yield broker
-        end(broker)
 
 
 @pytest.fixture

@@ -6,17 +6,16 @@ import sys
 
 import pytest
 import verdicts
-from oxbowd import SMALL, Broker, end
+from oxbowd import SMALL, checked_broker
 from secured import settings
 from verdicts import COMMANDS, ENTITLED, ROLES
 
 
 @pytest.fixture(scope="module")
 def broker(tmp_path_factory):
-    with Broker(tmp_path_factory.mktemp("verdicts")) as started:
+    with checked_broker(tmp_path_factory.mktemp("verdicts")) as started:
         verdicts.prepare(started.start(*SMALL, *settings(authenticateMetricsEndpoint=True)))
         yield started
-        end(started)
 
 
 # Only a cluster accepts OXBOW_TRANSFER; tests/cluster/test_authorization.py covers it.

@@ -5,7 +5,6 @@ import rawpulsar
 from protocol import Connection, Error
 from rest import topic_path
 from strain import MIB, PATIENCE, Strain, kafka_batch, pulsar_batch
-from waiting import wait_for
 
 BATCHES = 12  # a loop that decompresses them all at once is blocked for several times the bound
 VALUE_BYTES = 30 * MIB
@@ -26,12 +25,6 @@ def fetch(connection, topic, partitions):
     wanted = [{"partition": i, "partition_max_bytes": MIB} for i in range(partitions)]
     response = connection.call("Fetch", 12, max_bytes=50 * MIB, topics=[{"topic": topic, "partitions": wanted}])
     return response.responses[0].partitions
-
-
-def compact(broker, topic):
-    path = f"{topic_path(topic)}/compaction"
-    assert broker.rest("PUT", path).status == 204
-    wait_for(lambda: broker.rest("GET", path).json()["status"] == "SUCCESS", "the compaction", PATIENCE, 0.05)
 
 
 @pytest.fixture(scope="module")
@@ -63,7 +56,7 @@ def test_an_administrator_who_looks_at_them(shared_broker, strain, of_kafka):
         with strain.watch(route):
             assert shared_broker.http("HEAD", f"/admin/v2/{topic_path(of_kafka)}/{route}").status == 200
     with strain.watch("compaction"):
-        compact(shared_broker, of_kafka)
+        shared_broker.compact(of_kafka)
     assert not strain.findings
 
 

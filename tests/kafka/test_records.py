@@ -13,7 +13,6 @@ from moving import Operator
 from protocol import Connection
 from rawpulsar import publish
 from records import CODECS, DEADLINE, client_config, read, write
-from rest import topic_path
 from waiting import wait_for
 
 NOW = int(time.time() * 1000)
@@ -188,9 +187,7 @@ def test_pulsar_compaction_sees_kafka_keys(shared_broker, client, topic):
     client.subscribe(topic, "keeps-the-messages").close()
     client.create_producer(topic).send(b"0", partition_key="a")
     write(shared_broker.bootstrap, topic, [{"key": key, "value": value} for key, value in ("a1", "b2", "a3")])
-    path = f"{topic_path(topic)}/compaction"
-    shared_broker.rest("PUT", path)
-    wait_for(lambda: shared_broker.rest("GET", path).json()["status"] == "SUCCESS", "compaction", DEADLINE)
+    shared_broker.compact(topic)
     assert pulsar_read_compacted(client, topic) == [b"2", b"3"]
     assert pairs(shared_broker, topic) == [(n, b"%d" % n) for n in range(4)]
 

@@ -7,7 +7,6 @@ import pulsar
 import pytest
 from protocol import Connection
 from records import DEADLINE, read, write
-from rest import topic_path
 from waiting import wait_for
 
 QUICK = {"segment.ms": 100, "min.cleanable.dirty.ratio": 0, "delete.retention.ms": 100}
@@ -28,12 +27,6 @@ def create(broker, topic, configs):
         connection.create_topic(topic, 1, configs)
 
 
-def compact(broker, topic):
-    path = topic_path(topic) + "/compaction"
-    assert broker.rest("PUT", path).status == 204
-    wait_for(lambda: broker.rest("GET", path).json()["status"] == "SUCCESS", "the compaction", DEADLINE)
-
-
 def drain(reader):
     messages = [reader.read_next(DEADLINE * 1000) for _ in iter(reader.has_message_available, False)]
     return [(m.partition_key(), m.data()) for m in messages if m.partition_key()]
@@ -50,7 +43,7 @@ def test_a_reader_that_resumes_gets_the_tombstone(shared_broker, client, topic):
     seen = producer.send(b"v", partition_key="k")
     producer.send(b"1", partition_key="j")
     producer.send(b"", partition_key="k")
-    compact(shared_broker, topic)
+    shared_broker.compact(topic)
     assert table(client, topic, seen) == [("j", b"1"), ("k", b"")]
     assert table(client, topic) == [("j", b"1")]
 
@@ -62,7 +55,7 @@ def test_a_subscription_that_waits_gets_the_tombstone(shared_broker, client, top
         consumer.acknowledge(consumer.receive(DEADLINE * 1000))
     producer.send(b"", partition_key="k")
     producer.send(b"1", partition_key="j")
-    compact(shared_broker, topic)
+    shared_broker.compact(topic)
     with contextlib.closing(client.subscribe(topic, "s", is_read_compacted=True)) as consumer:
         got = [consumer.receive(DEADLINE * 1000)]
         while got[-1].partition_key() != "j":
@@ -86,7 +79,7 @@ def test_a_deleted_key_stays_deleted(shared_broker, client, topic, keys, form):
 def test_cleanup_policy_compacts_after_pulsars_compaction(shared_broker, topic, api):
     create(shared_broker, topic, QUICK)
     write(shared_broker.bootstrap, topic, [{"key": b"k", "value": b"1"}, {"key": b"k", "value": b"2"}])
-    compact(shared_broker, f"{topic}-partition-0")
+    shared_broker.compact(f"{topic}-partition-0")
     configs = [{"name": name, "value": str(value)} for name, value in COMPACTED.items()]
     resources = [{"resource_type": TOPIC_RESOURCE, "resource_name": topic, "configs": configs}]
     with Connection(shared_broker.bootstrap) as connection:

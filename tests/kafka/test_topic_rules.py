@@ -266,8 +266,7 @@ def test_the_log_says_what_kafka_consumers_miss_of_a_pulsar_topic(oxbow, topic):
     with contextlib.closing(pulsar.Client(oxbow.url)) as client:
         producer = client.create_producer(topic)
         producer.send(b"a", partition_key="k")
-        oxbow.must("PUT", f"{topic_path(topic)}/compaction")
-        until(lambda: "SUCCESS" in oxbow.must("GET", f"{topic_path(topic)}/compaction").text, "the compaction")
+        oxbow.compact(topic)
         assert not logged(oxbow, "kafka.compacted.hidden", topic)
         log.write(["b"])
         until(lambda: logged(oxbow, "kafka.compacted.hidden", topic), "the warning of compacted keys")

@@ -207,6 +207,13 @@ class Broker:
         assert answer.status == 200, answer.text
         return answer.json()
 
+    def compact(self, topic):
+        """Compacts a topic without partitions, or one partition, and waits for the success."""
+        path = f"{topic_path(topic)}/compaction"
+        assert self.rest("PUT", path).status == 204
+        wait_for(lambda: self.must("GET", path).json()["status"] != "RUNNING", "the end of the compaction", 120)
+        assert (outcome := self.must("GET", path).json()) == {"status": "SUCCESS", "lastError": ""}, outcome
+
     def metrics(self):
         """The metrics page as {name with labels: value}, the cluster's label left out."""
         cluster_label = re.compile(

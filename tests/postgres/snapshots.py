@@ -1,5 +1,6 @@
 """Steps that the tests of metadata snapshots share."""
 
+import json
 import re
 import shutil
 
@@ -59,3 +60,41 @@ def await_snapshot(broker, since_seconds):
 
 def objects(bucket, prefix=""):
     return {key: bucket.get(key) for key in bucket.keys(prefix)}
+
+
+def ctl(broker, *commands):
+    return [broker.ctl(*command.split()).stdout for command in commands]
+
+
+def furnish(production, peer, bucket, folder):
+    """Gives production one of everything. The peer is the source of its mirror, and its other cluster."""
+    (folder / "password").write_text("a long password")
+    (folder / "string.json").write_text(json.dumps({"type": "STRING", "schema": "", "properties": {"a": "b"}}))
+    ctl(peer, "topics create mirrored -p 1")
+    ctl(
+        production,
+        f"clusters create west --url {peer.web_url} --broker-url {peer.url}",
+        "tenants create shop",
+        "namespaces create shop/eu --clusters standalone,west",
+        "namespaces set-retention shop/eu --time 3d --size 1G",
+        "namespaces grant-permission shop/eu --role app --actions consume",
+        f"storage register cold --uri {bucket.uri('cold')}",
+        "storage tier cold --namespace public/default --after 1h",
+        "topics create orders -p 2 --config retention.ms=86400000 --config remote.storage.enable=true",
+        "topics create plain",
+        "topics alter plain --config retention.ms=7200000 --config max.message.bytes=500",
+        "topics update-properties plain --property team=shop",
+        "topics create-subscription plain -s billing",
+        "topics set-max-producers plain -p 7",
+        "topics create-partitioned-topic typed -p 2",
+        f"schemas upload typed -f {folder}/string.json",
+        f"users create app --password-file {folder}/password",
+        "acls create --user app --topic orders --producer",
+        "quotas create --user app --producer-byte-rate 10M",
+        "brokers update-dynamic-config --config maxConsumersPerTopic --value 9",
+        f"mirrors create old --bootstrap-servers {peer.bootstrap}",
+        "mirrors add old --topics mirrored",
+    )
+    for topic in ("orders", "plain"):
+        production.ctl("produce", topic, stdin="kept\n")
+    wait_for(lambda: "mirrored" in ctl(production, "topics list public/default")[0], "the mirror's topic", DEADLINE)

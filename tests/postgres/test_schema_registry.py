@@ -10,8 +10,7 @@ from deviations import NO_REPACK, SHORT_SESSION
 from failovers import await_restart
 from registry import RegistryBroker, avro_record, checked_registry
 from release_build import release_build
-from stores import DEADLINE
-from test_staging import stores
+from stores import DEADLINE, SETTINGS
 from waiting import wait_for
 
 PARTITION = "_schemas-partition-0"
@@ -115,5 +114,6 @@ def test_a_staging_copy_does_not_repeat_productions_ids(brokers, postgres, schem
     copy = postgres.url(schema=f"{schema}_staging")
     run("oxbowd", *production.command(*production.settings)[1:], "--copy-settings-to", copy)
     with checked_registry(tmp_path / "staging") as staging:
-        assert add(staging.start(*stores(copy, bucket.uri("staging"))), 2) > LEAP
+        staging.start(*SETTINGS, f"metadataStoreUrl={copy}", f"storageUrl={bucket.uri('staging')}")
+        assert add(staging, 2) > LEAP
     assert add(production, 2) == 2

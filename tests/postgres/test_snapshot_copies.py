@@ -6,9 +6,8 @@ from cutover import Cutover
 from link import KafkaLink, Link
 from mirroring import Log, until
 from oxbowd import SMALL, checked_broker
-from snapshots import lines, objects, restore, take
+from snapshots import ctl, lines, objects, restore, take
 from stores import storage
-from test_staging import ctl
 from toolchain import need
 from written_back import assert_same_records
 

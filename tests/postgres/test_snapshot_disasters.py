@@ -15,10 +15,9 @@ from pulsar_transactions import OXBOW_SETTINGS, Driver, Pipeline
 from records import DEADLINE, client_config, create, read, write
 from registry import avro_record
 from security import SUPERUSER, token
-from snapshots import drop, key_setting, lines, lose_machines, restore, take
+from snapshots import ctl, drop, key_setting, lines, lose_machines, restore, take
 from stores import storage
 from test_fast_writes import assert_fast, wait_status
-from test_staging import ctl
 from toolchain import need
 from waiting import wait_for
 from written_data import Step

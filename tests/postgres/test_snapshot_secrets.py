@@ -13,8 +13,7 @@ from oxbowd import SMALL, checked_broker
 from records import read, write
 from registry import avro_record
 from security import SUPERUSER, token
-from snapshots import drop, key_setting, lines, lose_machines, objects, restore, take
-from test_staging import ctl, furnish
+from snapshots import ctl, drop, furnish, key_setting, lines, lose_machines, objects, restore, take
 
 APP, READER = "the-password-of-app", "the-password-of-the-mirror"
 WEST_TOKEN = token(SUPERUSER, jti="replication")

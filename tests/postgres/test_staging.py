@@ -1,6 +1,5 @@
 """A second cluster from production's metadata: the guide's way works, and a dump is refused."""
 
-import json
 import os
 import re
 import shutil
@@ -11,8 +10,8 @@ import pytest
 from binaries import BUILD, run
 from oxbowd import checked_broker
 from records import read, write
-from stores import DEADLINE, SETTINGS
-from waiting import wait_for
+from snapshots import ctl, furnish
+from stores import SETTINGS
 
 GUIDE = (Path(__file__).resolve().parents[2] / "docs/operate/staging.md").read_text()
 
@@ -25,10 +24,6 @@ def staging(tmp_path):
 
 def stores(url, uri):
     return *SETTINGS, f"metadataStoreUrl={url}", f"storageUrl={uri}"
-
-
-def ctl(broker, *commands):
-    return [broker.ctl(*command.split()).stdout for command in commands]
 
 
 def restore(broker, url, uri, status):
@@ -102,40 +97,6 @@ def test_a_former_bucket_may_be_named_by_production_only(new_broker, staging, po
     assert "replaces:" in restore(staging, copy, active, status=0)
     restore(production, url, former, status=0)  # as that line advises
     assert ctl(production.start(), "consume orders") == ["kept\n"]
-
-
-def furnish(production, peer, bucket, folder):
-    """Gives production one of everything. The peer is the source of its mirror, and its other cluster."""
-    (folder / "password").write_text("a long password")
-    (folder / "string.json").write_text(json.dumps({"type": "STRING", "schema": "", "properties": {"a": "b"}}))
-    ctl(peer, "topics create mirrored -p 1")
-    ctl(
-        production,
-        f"clusters create west --url {peer.web_url} --broker-url {peer.url}",
-        "tenants create shop",
-        "namespaces create shop/eu --clusters standalone,west",
-        "namespaces set-retention shop/eu --time 3d --size 1G",
-        "namespaces grant-permission shop/eu --role app --actions consume",
-        f"storage register cold --uri {bucket.uri('cold')}",
-        "storage tier cold --namespace public/default --after 1h",
-        "topics create orders -p 2 --config retention.ms=86400000 --config remote.storage.enable=true",
-        "topics create plain",
-        "topics alter plain --config retention.ms=7200000 --config max.message.bytes=500",
-        "topics update-properties plain --property team=shop",
-        "topics create-subscription plain -s billing",
-        "topics set-max-producers plain -p 7",
-        "topics create-partitioned-topic typed -p 2",
-        f"schemas upload typed -f {folder}/string.json",
-        f"users create app --password-file {folder}/password",
-        "acls create --user app --topic orders --producer",
-        "quotas create --user app --producer-byte-rate 10M",
-        "brokers update-dynamic-config --config maxConsumersPerTopic --value 9",
-        f"mirrors create old --bootstrap-servers {peer.bootstrap}",
-        "mirrors add old --topics mirrored",
-    )
-    for topic in ("orders", "plain"):
-        production.ctl("produce", topic, stdin="kept\n")
-    wait_for(lambda: "mirrored" in ctl(production, "topics list public/default")[0], "the mirror's topic", DEADLINE)
 
 
 def test_the_guide_makes_a_cluster_of_its_own(new_broker, staging, postgres, schema, url, bucket, tmp_path):
