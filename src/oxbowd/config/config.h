@@ -62,7 +62,7 @@ void ox_config_complain(struct ox_str *lines, const char *format, ...) __attribu
 // Sets keys from the text of a file, in the syntax of properties.h. `name` is used in errors ("name:12: ...").
 // It reads to the end, whatever is wrong. Errors: INVALID (see trouble).
 enum ox_err ox_config_parse(struct ox_config *c, const char *name, const char *text, struct ox_config_trouble *t) OX_CHECKED;
-// Reads and parses a file. Errors: NOT_FOUND, ACCESS, IO, INVALID.
+// Reads and parses a file. Errors: INVALID (see trouble).
 enum ox_err ox_config_load(struct ox_config *c, const char *path, struct ox_config_trouble *t) OX_CHECKED;
 // Sets keys from environment variables OXBOW_<KEY>, upper or lower case, underscores and a key's dot ignored (OXBOW_BROKER_SERVICE_PORT). envp ends with NULL.
 // OXBOW_CRASH_POINT is not a key, nor is in Kubernetes what it sets for a service that is named so (OXBOW_SERVICE_HOST). Errors: INVALID.
