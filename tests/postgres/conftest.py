@@ -13,9 +13,10 @@ from object_stores import use_dummy_credentials
 from oxbowd import checked_broker
 from peers import Peers
 from postgres import NEWEST
+from store_shell import HoldingLink, Stores
 from toolchain import need
 
-pytest.register_assert_rewrite("balancing", "kafka_move", "written_data")
+pytest.register_assert_rewrite("balancing", "kafka_move", "metadata_moves", "written_data")
 numbers = itertools.count(1)
 
 
@@ -117,3 +118,25 @@ def site(tmp_path, bucket):
     """A cluster with an asynchronous standby that has no broker yet: `site.begin(2)`."""
     with FailoverCluster(tmp_path, bucket) as cluster:
         yield cluster
+
+
+@pytest.fixture
+def stores(new_pair):
+    started = Stores()
+    yield started
+    for store in started:
+        store.close()
+
+
+@pytest.fixture
+def link(postgres, url):
+    with HoldingLink(postgres) as relay:
+        relay.url = url.replace(postgres.address, relay.address) + "&sslmode=disable"
+        yield relay
+
+
+@pytest.fixture
+def role(postgres, schema):
+    """A role with the password "secret" and no privileges."""
+    postgres.add_role(f"{schema}_role", "secret", may_create=False)
+    return f"{schema}_role"

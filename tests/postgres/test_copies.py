@@ -5,8 +5,8 @@ import time
 
 import pytest
 from link import Link
+from metadata_moves import PATIENT
 from stores import DEADLINE
-from test_move import PATIENT
 from waiting import wait_for
 
 SILENCE_SECONDS = 11  # after which a start takes a broker for dead

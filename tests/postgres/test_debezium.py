@@ -8,9 +8,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from connect_worker import start_worker
+from fast_status import BY_ROWS, WATCHED, wait_status
 from postgres import DATABASE, SUPERUSER
 from records import assigned, create, read
-from test_fast_writes import BY_ROWS, WATCHED, wait_status
 from toolchain import need
 from waiting import wait_for
 

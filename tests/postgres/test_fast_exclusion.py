@@ -5,11 +5,10 @@ import os
 import pytest
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
-from deviations import Needed
+from deviations import SHORT_SESSION, Needed
+from fast_status import CALM, assert_fast
 from records import client_config, read, write
 from stores import DEADLINE
-from test_fast_writes import CALM, assert_fast
-from test_serving import SHORT_SESSION
 from waiting import wait_for
 
 SETTING = "fastWritesExcludedTopics"

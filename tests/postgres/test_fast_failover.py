@@ -7,7 +7,10 @@ from bucket_proxy import BucketProxy
 from confluent_kafka import KafkaException, Producer
 from deviations import NO_REPACK, SHORT_SESSION, fixed_owners
 from failovers import await_event, await_restart, holds, start_as_snapshot
+from fast_status import assert_fast
+from postgres import NEWEST
 from records import client_config, create, read, write
+from store_rows import let_ten_minutes_pass
 from stores import DEADLINE, data_objects, journal
 from waiting import wait_for
 from written_data import ACCOUNTS, begin, values
@@ -372,3 +375,22 @@ def test_a_live_writer_gets_over_an_emptied_table(fast, postgres, schema):
     fast.kill_writer()
     fast.first.start()
     fast.check_complete()
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("version", [15], indirect=True)
+@pytest.mark.parametrize("count", [1, 2])
+def test_pg_upgrade_keeps_the_rows_of_a_killed_writer(fast, new_pair, count):
+    """The second broker keeps running. The failover gives the server a timeline, which pg_upgrade resets."""
+    fast.start_on(new_pair(synchronous=True), count)
+    fast.fail_over()
+    fast.send_row()
+    let_ten_minutes_pass(fast.standby)
+    fast.standby.stop()
+    fast.kill_writer()
+    assert fast.standby.upgrade().sql("SHOW server_version").startswith(str(NEWEST))
+    if count == 1:
+        fast.first.start()
+    fast.check_complete()
+    assert fast.first.events("bucket.journal.rescued", whole=True)
+    assert_fast(fast.first)

@@ -6,46 +6,21 @@ import pytest
 from binaries import run
 from bucket_proxy import BucketProxy
 from confluent_kafka import Producer
-from deviations import Needed, fixed_owners
+from deviations import SHORT_SESSION, Needed
+from fast_status import BY_ROWS, CALM, WATCHED, assert_fast, one_record, status, wait_status
 from load import KafkaLoad
+from metadata_moves import Barrier, move, outcome
 from object_stores import ROOT
-from records import client_config, read, write
+from records import client_config, read
 from stores import DEADLINE, storage
-from test_move import Barrier, move, outcome
-from test_serving import PARTITION, SHORT_SESSION, assert_stored
 from waiting import wait_for
+from written_data import PARTITION, assert_stored
 
 OFF = Needed("fastWritesInNewCluster=false", "it is under test")
-# No ledger rolls over, and a row has time to overtake its object.
-CALM = (
-    "managedLedgerMaxEntriesPerLedger=1000000",
-    "bucketFlushIntervalMs=250",
-    "bucketRepackIntervalSeconds=600",
-)
-WATCHED = fixed_owners("the test reads the counters of a partition's owner")
-BY_ROWS = 'oxbow_fast_writes_entries_total{by="row"}'
-
-
-def status(broker):
-    return broker.must("GET", "fast-writes").json()
-
-
-def wait_status(broker, **wanted):
-    wait_for(lambda: wanted.items() <= status(broker).items(), f"the status {wanted}", DEADLINE, 0.05)
 
 
 def switch(broker, word, status=0):
     return broker.ctl("fast-writes", word, status=status).output
-
-
-def one_record(broker):
-    return lambda: write(broker.bootstrap, "probe", [{"value": b"probe"}])
-
-
-def assert_fast(broker, advance=None):
-    wait_status(broker, state="active")
-    before, advance = broker.metrics()[BY_ROWS], advance or one_record(broker)
-    wait_for(lambda: advance() or broker.metrics()[BY_ROWS] > before, "a row acknowledges an entry", DEADLINE)
 
 
 def assert_slow(broker, advance=None):

@@ -4,7 +4,6 @@ import contextlib
 import json
 import shutil
 import signal
-import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -12,16 +11,15 @@ import pytest
 from deviations import BY_NUMBER, fixed_owners
 from guides import must, run_guide
 from kazoo.security import make_acl
-from binaries import BUILD
 from kazoo.exceptions import NoAuthError
 from link import Link
+from metadata_moves import PATIENT, Barrier, move, outcome, status
 from oxbowd import Broker
 from ports import free_port
 from rest import topic_path
 from stores import DEADLINE, SETTINGS, Loads
 from waiting import wait_for
 
-PATIENT = "--hold-timeout", "10s"
 STEADY = fixed_owners("no client may reconnect"), "bucketRepackIntervalSeconds=600"
 FOLLOWED = "oxbowd.metadata.followed"
 
@@ -37,45 +35,6 @@ def nodes(zookeeper, zk_url, schema):
     with zookeeper.client() as client:
         client.chroot = f"/{schema}"
         yield client
-
-
-class Barrier(Link):
-    """A path to a target, on which the copy stops at the first node of the topic "barrier" until `go` is set."""
-
-    def __init__(self, server, url):
-        self.reached, self.go = threading.Event(), threading.Event()
-        super().__init__(server.port)
-        self.url = url.replace(server.address, self.address)
-
-    def __exit__(self, *error):
-        self.go.set()
-        super().__exit__(*error)
-
-    def new_tap(self):
-        def tap(data, reply):
-            if not reply and b"/persistent/barrier" in data:
-                self.reached.set()
-                self.go.wait()
-            return data
-
-        return tap
-
-    @contextlib.contextmanager
-    def stopped_move(self, broker):
-        """Yields a running `oxbowctl metadata move --wait` whose copy has come to the barrier."""
-        assert broker.rest("PUT", topic_path("barrier")).status in (204, 409)
-        self.reached.clear()
-        self.go.clear()
-        words = [BUILD / "oxbowctl", "--url", broker.web_url, "metadata", "move", self.url, "--wait", *PATIENT]
-        with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as command:
-            try:
-                first = command.stdout.readline()
-                assert first.startswith("copying: "), first
-                assert self.reached.wait(DEADLINE), status(broker)
-                yield command
-            finally:
-                command.kill()
-                self.go.set()
 
 
 class Changes(contextlib.ExitStack):
@@ -123,21 +82,6 @@ class Changes(contextlib.ExitStack):
             assert broker.must("GET", f"persistent/{topic}/maxProducers").json() == n
 
 
-def status(broker):
-    return broker.must("GET", "metadata/move").json()
-
-
-def move(broker, url, status=0):
-    return broker.ctl("metadata", "move", url, "--wait", *PATIENT, status=status).output
-
-
-def outcome(command, expected_status):
-    command.wait(DEADLINE)
-    output = command.stdout.read()
-    assert command.returncode == expected_status, output
-    return output
-
-
 def printed_settings(output):
     return [line for line in output.splitlines() if line.startswith(("metadataStoreUrl=", "storageUrl="))]
 
@@ -154,12 +98,6 @@ def snapshot(nodes, path):
     """The values, statistics and ACLs of a tree."""
     children = {name: snapshot(nodes, f"{path.rstrip('/')}/{name}") for name in nodes.get_children(path)}
     return nodes.get(path), nodes.get_acls(path)[0], children
-
-
-def failed_start(broker, *settings):
-    assert not broker.launch(*settings).wait_ready()
-    assert broker.process.returncode > 0
-    return broker.log()
 
 
 def test_cluster_moves_to_postgresql_and_on_to_zookeeper_under_load(brokers, postgres, url, zookeeper, zk_url):
@@ -257,7 +195,7 @@ def test_waiting_ends_with_the_cause_of_each_abort(postgres, url, new_broker, tm
             assert "the move was aborted" in outcome(command, 1)
         with Broker(tmp_path / "early") as early:
             stores = f"metadataStoreUrl={url}", f"storageUrl=embedded:{early.data}/store"
-            assert "unfinished copy" in failed_start(early, *stores)
+            assert "unfinished copy" in early.refused_start(*stores)
         target.go.clear()
         assert "was aborted" in broker.ctl("metadata", "move", target.url, "--timeout", "200ms", status=1).stderr
         assert status(broker)["move"]["state"] == "aborted"
@@ -283,7 +221,7 @@ def test_old_settings_follow_the_move_or_name_what_is_missing(brokers, postgres,
         passwords.write_text("*:*:*:*:sesame\n")
         move(first, url)
         passwords.write_text("")
-        log = failed_start(absent)
+        log = absent.refused_start()
         assert "has moved" in log and postgres.address in log and "password" in log
         passwords.write_text("*:*:*:*:sesame\n")
         assert absent.start().events(FOLLOWED)
@@ -361,7 +299,7 @@ def test_errors_lead_from_a_lost_target_to_a_backup_from_before_the_move(postgre
     assert refused.returncode == 1 and "set metadataStoreUrl" in refused.stderr and str(file) in refused.stderr
     postgres.sql(f"DROP SCHEMA {schema} CASCADE")
     for cause in ("is configured for lmdb:", "does not hold the metadata"):
-        error = failed_start(broker).splitlines()[-1]
+        error = broker.refused_start()
         assert cause in error and str(file) in error and "backup from before the move" in error
         file.write_text("")
     shutil.rmtree(broker.data / "metadata")

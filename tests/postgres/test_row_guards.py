@@ -8,16 +8,23 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-import test_store
 from load import KafkaLoad
 from postgres import program
 from records import create, write
-from test_rows import before_insert, break_guard, call, connections, expect_advice, open_writer, transaction
-from test_store import PATIENCE
+from store_rows import (
+    before_insert,
+    break_guard,
+    call,
+    connections,
+    expect_advice,
+    let_ten_minutes_pass,
+    open_writer,
+    transaction,
+)
+from store_shell import PATIENCE, wait_for_renewals
 from waiting import wait_for
 
 pytestmark = pytest.mark.every_version
-stores, link, role = test_store.stores, test_store.link, test_store.role  # fixtures
 WAL_LIMIT = "-coxbow.max_wal_lag=64MB"
 ROWS = "oxbow_fast_writes_rows_total"
 
@@ -119,11 +126,6 @@ def receiver(server, name, replication="true"):
         yield
 
 
-def let_ten_minutes_pass(server):
-    server.wait_for("SELECT count(missing_since) > 0 FROM oxbow.oxbow_standbys")
-    server.sql("UPDATE oxbow.oxbow_standbys SET missing_since = missing_since - interval '10 minutes'")
-
-
 # ---- The database's health
 
 
@@ -202,7 +204,7 @@ def test_metadata_commits_become_slow(postgres, url, schema, writer):
 def test_server_that_answers_everything_late_keeps_the_whole_budget(stores, postgres, link, schema):
     store = open_writer(stores, link.url)
     link.delay = 0.6
-    test_store.wait_for_renewals(postgres, schema, store, 8)
+    wait_for_renewals(postgres, schema, store, 8)
     assert store.ok("advice") == "100"
 
 

@@ -1,84 +1,18 @@
 """The rows of fast writes in the metadata store alone: calls, the fence, installing, and broken connections."""
 
-import contextlib
 import secrets
-import subprocess
 
 import pytest
-import test_store
-from postgres import program
-from test_store import PATIENCE, WAITS_FOR_STANDBY
+from store_rows import before_insert, call, connections, expect_advice, open_writer, send, transaction
+from store_shell import PATIENCE, WAITS_FOR_STANDBY, disconnect, wait_for_renewals
 from waiting import wait_for
 
-stores, link, role = test_store.stores, test_store.link, test_store.role  # fixtures
 ALL_OBJECTS = 2**32 - 1
-
-
-def send(store, verb, obj=0, number=0, value="", journal=1, version=0, repeats=1):
-    return store.send(f"rows.{verb}", f"{journal}:{obj}:{number}:{repeats}", value, version)
-
-
-def call(store, *words, **options):
-    return send(store, *words, **options).answer()
-
-
-def expect_advice(store, word="100", cause=""):
-    """Waits for an obstacle, or for a percentage of the budget."""
-    advice = ""
-
-    def matches():
-        nonlocal advice
-        advice = store.ok("advice")
-        return advice.split()[0] == word and cause in advice
-
-    try:
-        wait_for(matches, word, PATIENCE, 0.02)
-    finally:
-        print("advice:", advice)
-
-
-def open_writer(stores, url, advice="100", **config):
-    store = stores.open(url, **config)
-    store.ok("install")
-    store.call("ephemeral", "/fence", "", test_store.ABSENT)
-    store.ok("configure", "on")
-    expect_advice(store, advice)
-    return store
-
-
-@contextlib.contextmanager
-def transaction(server, statement):
-    """Runs a statement, and commits it at the end of the block."""
-    command = [program("psql"), "-XqAt", "-vON_ERROR_STOP=1", server.url()]
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as psql:
-        print(f"BEGIN ISOLATION LEVEL REPEATABLE READ; {statement}; SELECT 'open';", file=psql.stdin, flush=True)
-        assert "open\n" in psql.stdout
-        yield
-        psql.communicate("COMMIT;")
-
-
-def before_insert(server, schema, statement):
-    server.sql(
-        f"CREATE OR REPLACE FUNCTION {schema}.hook() RETURNS trigger LANGUAGE plpgsql AS "
-        f"$$ BEGIN {statement}; RETURN NULL; END $$",
-        f"CREATE OR REPLACE TRIGGER hook BEFORE INSERT ON {schema}.oxbow_rows EXECUTE FUNCTION {schema}.hook()",
-    )
-
-
-def break_guard(server, schema):
-    server.sql(
-        f"CREATE OR REPLACE FUNCTION {schema}.oxbow_guard_publications() RETURNS text LANGUAGE plpgsql AS "
-        "'BEGIN RETURN (SELECT nowhere FROM pg_publication); END'"
-    )
 
 
 def wait_for_lock_or_answer(server, store):
     blocked = "SELECT count(*) > 0 FROM pg_stat_activity WHERE wait_event = 'transactionid'"
     wait_for(lambda: not store.answers.empty() or server.sql(blocked) == "t", "a lock", PATIENCE, 0.01)
-
-
-def connections(schema):
-    return f"(SELECT count(*) FROM pg_stat_activity WHERE application_name = '{schema}')"
 
 
 # ---- Calls
@@ -122,7 +56,7 @@ def test_table_stays_flat_and_is_not_vacuumed_while_idle(stores, postgres, url, 
         assert call(store, "trim", obj) == "OK"
         postgres.wait_for(f"SELECT pg_stat_get_vacuum_count({table}) + pg_stat_get_autovacuum_count({table}) >= {obj}")
     assert 20 << 20 < int(postgres.sql(f"SELECT pg_total_relation_size({table})")) < 70 << 20
-    test_store.wait_for_renewals(postgres, schema, store, 6)
+    wait_for_renewals(postgres, schema, store, 6)
     assert int(postgres.sql(f"SELECT pg_stat_get_vacuum_count({table})")) <= 6
 
 
@@ -205,7 +139,7 @@ def test_silent_server_fails_an_append_and_a_read_waits_for_the_next_connection(
     expect_advice(store, "database_error", "no answer")
     expect_advice(store)
     assert call(store, "append", 1, 2, "b") == "OK"
-    test_store.disconnect(link, store)
+    disconnect(link, store)
     send(store, "read")
     assert call(store, "append", 1, 3, "c") == "DISCONNECTED"
     link.refuse = False

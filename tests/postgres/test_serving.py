@@ -1,12 +1,11 @@
 """Clusters on PostgreSQL do what those on ZooKeeper do."""
 
 import contextlib
-import shutil
 
 import pytest
 from balancing import assert_hot_broker_sheds, assert_large_bundles_split
 from bucket_proxy import BucketProxy
-from deviations import BY_NUMBER, Needed, fixed_owners
+from deviations import BY_NUMBER, SHORT_SESSION, Needed, fixed_owners
 from kafka_move import assert_move_from_kafka
 from load import KafkaLoad
 from mirroring import Log
@@ -16,17 +15,7 @@ from stores import DEADLINE, Loads, storage, wait_until_repacked
 from toolchain import need
 from waiting import wait_for
 from workloads import Workload
-
-SHORT_SESSION = "metadataStoreSessionTimeoutMillis=6000"
-PARTITION = "load-partition-0"
-
-
-def assert_stored(brokers, load):
-    """Reads with empty caches, and without any data directory."""
-    brokers.stop()
-    for member in brokers.members:
-        shutil.rmtree(member.data)
-    load.assert_stored(brokers.members[0].start().bootstrap)
+from written_data import PARTITION, assert_stored
 
 
 def test_scenario_03_java_clients_follow_transfers_between_three_brokers(brokers):

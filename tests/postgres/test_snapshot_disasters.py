@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from cluster import Cluster
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from fast_status import assert_fast, wait_status
 from load import KafkaLoad, PulsarLoad
 from pulsar_transactions import OXBOW_SETTINGS, Driver, Pipeline
 from records import DEADLINE, client_config, create, read, write
@@ -17,7 +18,6 @@ from registry import avro_record
 from security import SUPERUSER, token
 from snapshots import ctl, drop, key_setting, lines, lose_machines, restore, take
 from stores import storage
-from test_fast_writes import assert_fast, wait_status
 from toolchain import need
 from waiting import wait_for
 from written_data import Step

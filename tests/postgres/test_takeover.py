@@ -4,16 +4,14 @@ import contextlib
 import socket
 
 import pytest
-import test_store
 from deviations import Needed
 from load import KafkaLoad
 from records import create, write
+from store_shell import PATIENCE, disconnect, wait_for_renewals
 from stores import DEADLINE
-from test_serving import PARTITION, assert_stored
-from test_store import PATIENCE, disconnect, wait_for_renewals
 from waiting import wait_for
+from written_data import PARTITION, assert_stored
 
-stores, link = test_store.stores, test_store.link
 
 LONG_SESSION = "metadataStoreSessionTimeoutMillis=600000"
 SURVEYS_OF_THE_LONG_WAIT = 7  # they outlast the 3 s for a port that has never been reached

@@ -6,10 +6,10 @@ import pytest
 from confluent_kafka.admin import AdminClient
 from deviations import NO_REPACK, SHORT_SESSION
 from failovers import await_restart
+from fast_status import wait_status
 from pulsar_transactions import OXBOW_SETTINGS, ClientError, Driver, Pipeline
 from records import client_config
 from stores import DEADLINE, storage, wait_until_repacked
-from test_fast_writes import wait_status
 from waiting import wait_for
 from written_data import Step
 

@@ -3,17 +3,9 @@
 import json
 
 import pytest
-import test_fast_failover
-import test_store
-from postgres import NEWEST
-from test_fast_writes import assert_fast
-from test_row_guards import let_ten_minutes_pass
-from test_rows import break_guard, call, expect_advice, open_writer
-from test_store import PATIENCE
+from store_rows import break_guard, call, expect_advice, open_writer
+from store_shell import PATIENCE
 from waiting import wait_for
-
-stores, role = test_store.stores, test_store.role  # fixtures
-fast, proxy = test_fast_failover.fast, test_fast_failover.proxy
 
 
 def test_broker_refuses_to_join_an_old_release_until_that_has_stopped(brokers, stores, postgres, url, schema):
@@ -85,25 +77,6 @@ def test_guards_that_an_older_broker_installs_later_are_replaced(stores, postgre
         racer.ok("configure", "on")
     for racer in racers:
         expect_advice(racer)
-
-
-@pytest.mark.soak
-@pytest.mark.parametrize("version", [15], indirect=True)
-@pytest.mark.parametrize("count", [1, 2])
-def test_pg_upgrade_keeps_the_rows_of_a_killed_writer(fast, new_pair, count):
-    """The second broker keeps running. The failover gives the server a timeline, which pg_upgrade resets."""
-    fast.start_on(new_pair(synchronous=True), count)
-    fast.fail_over()
-    fast.send_row()
-    let_ten_minutes_pass(fast.standby)
-    fast.standby.stop()
-    fast.kill_writer()
-    assert fast.standby.upgrade().sql("SHOW server_version").startswith(str(NEWEST))
-    if count == 1:
-        fast.first.start()
-    fast.check_complete()
-    assert fast.first.events("bucket.journal.rescued", whole=True)
-    assert_fast(fast.first)
 
 
 @pytest.mark.soak

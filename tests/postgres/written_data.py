@@ -1,10 +1,13 @@
 """Records and transactions that a test writes before a fault, and the checks that they have survived."""
 
+import shutil
+
 from confluent_kafka import Producer
 from records import client_config, create, read
 from stores import DEADLINE
 
 ACCOUNTS = "debit", "credit"
+PARTITION = "load-partition-0"
 
 
 def values(broker, topic):
@@ -60,3 +63,11 @@ class Step:
     def abort(self):
         self.transaction.abort()
         self.check(committed=False)
+
+
+def assert_stored(brokers, load):
+    """Reads with empty caches, and without any data directory."""
+    brokers.stop()
+    for member in brokers.members:
+        shutil.rmtree(member.data)
+    load.assert_stored(brokers.members[0].start().bootstrap)
