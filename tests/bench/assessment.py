@@ -15,7 +15,6 @@ from pathlib import Path
 TESTS = Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / folder) for folder in ("lib", "interop", "peers", "kafka", "../tools")]
 from beside_pulsar import Bench, cpu_seconds  # noqa: E402
-from binaries import BUILD  # noqa: E402
 from kafka_server import Kafka  # noqa: E402
 from link import KafkaLink  # noqa: E402
 from mirroring import Log  # noqa: E402
@@ -58,7 +57,7 @@ def main() -> None:
     parser.add_argument("--groups", type=int, default=1000)
     parser.add_argument("--delay-ms", type=float, default=30)
     parser.add_argument("--rounds", type=int, default=3)
-    bench = Bench(args := parser.parse_args(namespace=argparse.Namespace(build=BUILD)))
+    bench = Bench(args := parser.parse_args())
     with new_peers() as peers, Broker(peers.directory) as oxbow:
         fill(kafka := peers.kafka(), args)
         before = cpu_seconds(start_oxbow(oxbow).process.pid)

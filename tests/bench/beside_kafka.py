@@ -19,7 +19,6 @@ from pathlib import Path
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
 from beside_pulsar import Bench, Results, Side, cpu_seconds, resident_mb  # noqa: E402
-from binaries import BUILD  # noqa: E402
 from confluent_kafka import Producer  # noqa: E402
 from confluent_kafka.admin import AdminClient, NewTopic  # noqa: E402
 from oxbowd import Broker  # noqa: E402
@@ -155,7 +154,7 @@ def main() -> None:
     parser.add_argument("--ms", type=int, default=2000, help="length of one measurement")
     parser.add_argument("--warmup", type=float, default=30, help="seconds of load for Kafka's JIT compiler")
     parser.add_argument("--partitions", type=int, default=10000)
-    bench = Bench(parser.parse_args(namespace=argparse.Namespace(build=BUILD)))
+    bench = Bench(parser.parse_args())
     for part in bench.args.parts:
         with new_folder() as folder, Broker(folder) as oxbow:
             if part == "partitions":

@@ -123,7 +123,7 @@ class Bench:
 
     def bench(self, mode: str, side: Side, *options: object) -> Any:
         words = [mode, "--service-url", side.url, "--size", "1k", "-o", "json", *map(str, options)]
-        out = subprocess.run([self.args.build / "oxbow-bench", *words], capture_output=True, text=True, timeout=300)
+        out = subprocess.run([BUILD / "oxbow-bench", *words], capture_output=True, text=True, timeout=300)
         if out.returncode:
             raise SideFailedError(f"{side.name}: oxbow-bench {' '.join(words)}: {out.stdout}{out.stderr}")
         return json.loads(out.stdout)
@@ -325,7 +325,7 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=4, help=f"of a round; if batched, up to {BATCHED_SECONDS_MAX}")
     parser.add_argument("--warmup", type=float, default=30, help="seconds of load for Pulsar's JIT compiler")
-    args = parser.parse_args(namespace=argparse.Namespace(build=BUILD))
+    args = parser.parse_args()
     with new_peers() as peers, Broker(peers.directory) as broker, null_server() as null:
         bench = Bench(args, lambda: fresh_standalone(peers))
         pulsar = fresh_standalone(peers)

@@ -29,7 +29,7 @@ from typing import Any
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
 import steal  # noqa: E402
 from beside_pulsar import cpu_seconds, resident_mb  # noqa: E402
-from binaries import BUILD, run  # noqa: E402
+from binaries import run  # noqa: E402
 from confluent_kafka import Consumer, Producer, TopicPartition  # noqa: E402
 from moves import finish, load  # noqa: E402
 from object_stores import use_dummy_credentials  # noqa: E402
@@ -281,7 +281,6 @@ def main() -> None:
     parser.add_argument("--slow-puts", type=float, default=0, help="the share of PUTs that take a second")
     parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="a setting of the broker")
     args, report = parser.parse_args(), Report()
-    os.environ["OX_BUILD"] = str(BUILD)  # for moves.py
     use_dummy_credentials()
     for part in args.parts:
         parts[part](report, args)

@@ -11,7 +11,6 @@ The exit status is 1 if a target is missed.
 """
 
 import argparse
-import contextlib
 import json
 import random
 import subprocess
@@ -19,14 +18,12 @@ import sys
 from pathlib import Path
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
-import jvm  # noqa: E402
-import shipped  # noqa: E402
 from beside_pulsar import Bench, Results  # noqa: E402
 from brokers import Member  # noqa: E402
 from confluent_kafka.admin import AdminClient, NewTopic  # noqa: E402
 from deviations import Needed  # noqa: E402
 from object_stores import use_dummy_credentials  # noqa: E402
-from setups import DELAYS, MemoryCluster  # noqa: E402
+from setups import DELAYS, MemoryCluster, java_client  # noqa: E402
 from transfers import progress  # noqa: E402
 from waiting import wait_for  # noqa: E402
 
@@ -136,13 +133,8 @@ def main() -> None:
     parser.add_argument("--scale", type=float, default=1, help="factor for the numbers of partitions and ledgers")
     parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="a setting of the brokers")
     bench = Bench(parser.parse_args())
-    logging = "-Dpeers.log.level=ERROR", "-Dpeers.log.target=SYSTEM_ERR"
-    source = Path(__file__).with_name("ColdReads.java")
-    command = [*jvm.command("kafka", shipped=shipped.KAFKA_TOOL_JVM), *logging, source]
-    use_dummy_credentials()
-    with contextlib.ExitStack() as stack:
-        java = stack.enter_context(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
-        stack.callback(java.kill)
+    with java_client("ColdReads.java") as java:  # its download may need the proxy settings, which the next line removes
+        use_dummy_credentials()
         for name in bench.args.parts:
             measure, count = parts[name]
             with ColdCluster(java, *bench.args.set) as cluster:

@@ -24,7 +24,6 @@ TESTS = Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / folder) for folder in ("lib", "interop", "peers", "kafka", "demo", "../tools")]
 from beside_kafka import FREE_DELETED, write_to_each  # noqa: E402
 from beside_pulsar import Bench, Results, Side, wait_until_idle  # noqa: E402
-from binaries import BUILD  # noqa: E402
 from kafka_as_shipped import Cluster, produce, warm_up  # noqa: E402
 from kafka_server import Kafka  # noqa: E402
 from mirroring import Log, Mirror, until  # noqa: E402
@@ -179,7 +178,7 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=8, help="of load before a measurement, and of one of latency")
     parser.add_argument("--records", type=int, default=750_000, help="of one measurement of throughput")
     parser.add_argument("--warmup", type=float, default=25, help="seconds of load for Kafka's JIT compiler; 0: none")
-    bench = Bench(args := parser.parse_args(namespace=argparse.Namespace(build=BUILD)))
+    bench = Bench(args := parser.parse_args())
     with new_peers() as peers, Broker(peers.directory) as oxbow:
         kafka = peers.kafka(FREE_DELETED)
         if args.warmup:

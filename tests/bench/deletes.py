@@ -13,7 +13,6 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "interop"))
 import steal
-from binaries import BUILD
 from moves import SEGMENT, finish, load
 from oxbowd import Broker
 from report import Median, Report
@@ -58,7 +57,6 @@ def main() -> int:
     parser.add_argument("--gb", type=float, default=5, help="gigabytes to delete")
     parser.add_argument("--rounds", type=int, default=3)
     args = parser.parse_args()
-    os.environ["OX_BUILD"] = str(BUILD)
     rounds = []
     for _ in steal.rounds(args.rounds, rounds):
         with tempfile.TemporaryDirectory(prefix="oxbow-deletes-", dir=args.folder) as folder, Broker(folder) as broker:

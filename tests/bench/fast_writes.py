@@ -44,7 +44,6 @@ from typing import NamedTuple
 sys.path[:0] = [
     str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers", "kafka", "../tools")
 ]
-import jvm  # noqa: E402
 import shipped  # noqa: E402
 from aged_cluster import GROUPS, OLD_GROUPS, PARTITIONS, ROUNDS, SLOW_PARTITIONS, OnBucket  # noqa: E402
 from beside_kafka import KafkaSide, write_to_each  # noqa: E402
@@ -63,7 +62,7 @@ from postgres import NEWEST, Postgres  # noqa: E402
 from records import create, write  # noqa: E402
 from release_build import release_build  # noqa: E402
 from server import announce  # noqa: E402
-from setups import BenchCluster, MemoryCluster, new_peers  # noqa: E402
+from setups import BenchCluster, MemoryCluster, java_client, new_peers  # noqa: E402
 from transfers import progress  # noqa: E402
 
 
@@ -205,18 +204,11 @@ def database_costs(grown: Results, operations: float) -> Results:
     }
 
 
-class Clients(subprocess.Popen[str]):
+class Clients:
     """DefaultClients.java."""
 
-    def __init__(self) -> None:
-        java = jvm.command("kafka", "pulsar", shipped=shipped.KAFKA_TOOL_JVM)
-        logging = "-Dpeers.log.level=ERROR", "-Dpeers.log.target=SYSTEM_ERR"
-        command = [*java, *logging, str(Path(__file__).with_name("DefaultClients.java"))]
-        super().__init__(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-
-    def __exit__(self, *_: object) -> None:
-        self.kill()
-        self.wait()
+    def __init__(self, java: subprocess.Popen[str]) -> None:
+        self.stdin, self.stdout, self.pid = java.stdin, java.stdout, java.pid
 
     def next_line(self) -> str:
         line = self.stdout.readline()
@@ -410,10 +402,10 @@ def main() -> None:
     parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="a setting of Oxbow's brokers")
     bench = Bench(parser.parse_args())
     announce("The clients", {}, shipped.KAFKA_TOOL_JVM)
-    with Clients() as clients:  # their download may need the proxy settings, which the next line removes
-        use_dummy_credentials()
+    with java_client("DefaultClients.java", jars="kafka pulsar") as java:
+        use_dummy_credentials()  # after the download, which may need the proxy settings
         for part in bench.args.parts:
-            parts[part](bench, clients)
+            parts[part](bench, Clients(java))
     bench.report()
 
 

@@ -1,6 +1,6 @@
 """footprint.py - what a broker costs before it does anything: time to ready, memory and processor time when idle.
 
-    python footprint.py [--build DIR] [--gb N] [--folder DIR] [--idle-seconds S]
+    python footprint.py [--gb N] [--folder DIR] [--idle-seconds S]
 
 Prints each figure with its limit and ends with 1 if one is missed. Needs a Release build and the Python packages of
 tests/interop/requirements.txt. The page cache is only dropped when this runs as root; where it is not, the figure says so.
@@ -16,6 +16,7 @@ import time
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE.parent / folder) for folder in ("lib", "interop")]
 import steal  # noqa: E402
+from oxbowd import Broker  # noqa: E402
 from report import Report  # noqa: E402
 
 FRESH_MS, COLD_MS, IDLE_RSS_MB, IDLE_CPU_PERCENT = 300, 1000, 30, 0.5
@@ -87,7 +88,7 @@ def memory_mb(pid):
     return {line.split(":")[0]: int(line.split()[1]) / 1000 for line in lines if line.startswith(("VmRSS", "RssAnon", "RssFile"))}
 
 
-def measure_fresh(report, folder, Broker):
+def measure_fresh(report, folder):
     times = []
     for _ in steal.rounds(5, times):
         with Broker(pathlib.Path(tempfile.mkdtemp(dir=folder))) as broker:
@@ -97,7 +98,7 @@ def measure_fresh(report, folder, Broker):
     report.line("ready from an empty folder, slowest of 5", max(times), "ms", FRESH_MS)
 
 
-def measure_cold(report, folder, Broker, gigabytes):
+def measure_cold(report, folder, gigabytes):
     with Broker(folder / "cold") as broker:
         start(broker, "storeSegmentSizeMB=64")
         fill(broker, gigabytes)
@@ -111,7 +112,7 @@ def measure_cold(report, folder, Broker, gigabytes):
     shutil.rmtree(folder / "cold")
 
 
-def measure_idle(report, folder, Broker, seconds):
+def measure_idle(report, folder, seconds):
     with Broker(folder / "idle") as broker:
         start(broker, "storeSegmentSizeMB=64")
         client = client_of(broker)
@@ -135,21 +136,17 @@ def measure_idle(report, folder, Broker, seconds):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", help="build folder with oxbowd (default: OX_BUILD, or build/)")
     parser.add_argument("--gb", type=float, default=1, help="gigabytes of data for the cold start (0: leave it out)")
     parser.add_argument("--folder", help="where the data folders are made (default: the system's temporary folder)")
     parser.add_argument("--idle-seconds", type=float, default=20, help="how long idleness is watched")
     args = parser.parse_args()
-    if args.build:
-        os.environ["OX_BUILD"] = args.build
-    from oxbowd import Broker
     report = Report()
     with tempfile.TemporaryDirectory(prefix="oxbow-footprint-", dir=args.folder) as name:
         folder = pathlib.Path(name)
-        measure_fresh(report, folder, Broker)
-        measure_idle(report, folder, Broker, args.idle_seconds)
+        measure_fresh(report, folder)
+        measure_idle(report, folder, args.idle_seconds)
         if args.gb > 0:
-            measure_cold(report, folder, Broker, args.gb)
+            measure_cold(report, folder, args.gb)
     sys.exit(1 if report.missed else 0)
 
 

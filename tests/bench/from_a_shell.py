@@ -28,7 +28,6 @@ sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in 
 import shipped  # noqa: E402
 from beside_kafka import write_to_each  # noqa: E402
 from beside_pulsar import Bench, Results, cpu_seconds, wait_until_idle  # noqa: E402
-from binaries import BUILD  # noqa: E402
 from kafka_as_shipped import Cluster, backlog, ceiling, compare_latency, start_one, start_three, warm_up_all  # noqa: E402
 from kafka_server import tool_command  # noqa: E402
 from oxbowd import Broker  # noqa: E402
@@ -125,7 +124,7 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=60, help="least length of a round")
     parser.add_argument("--records", type=int, help="N for all sides, however long it takes")
     parser.add_argument("--warmup", type=float, help="seconds of load for Kafka's JIT compiler")
-    bench = Bench(parser.parse_args(namespace=argparse.Namespace(build=BUILD)))
+    bench = Bench(parser.parse_args())
     announce("Kafka's perf tools", {}, shipped.KAFKA_TOOL_JVM)
     for part in bench.args.parts:
         with new_peers() as peers, Broker(peers.directory) as oxbow:

@@ -366,7 +366,7 @@ def main() -> None:
     parser.add_argument("--age", type=float, default=60, help="least seconds between writing and reading a backlog")
     parser.add_argument("--small-cache", action="store_true", help=f"adds an Oxbow with {SMALL_CACHE_MB} MiB of cache")
     parser.add_argument("--tuned", action="store_true", help="the bookie settings of docs/operate/bookkeeper.md")
-    bench = Bench(parser.parse_args(namespace=argparse.Namespace(build=BUILD)))
+    bench = Bench(parser.parse_args())
     announce("Kafka's perf tools", {"batch.size": f"{CASES['large'][1]} (case large)"}, shipped.KAFKA_TOOL_JVM)
     bookie_settings = TUNED if bench.args.tuned else {}
     for part in bench.args.parts:

@@ -22,7 +22,6 @@ from typing import NamedTuple
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
 from beside_pulsar import Bench, Results, cpu_seconds, wait_until_idle  # noqa: E402
-from binaries import BUILD  # noqa: E402
 from confluent_kafka import Producer  # noqa: E402
 from confluent_kafka.admin import AdminClient, NewTopic  # noqa: E402
 from kafka_as_shipped import Cluster, start_three  # noqa: E402
@@ -125,7 +124,7 @@ def main() -> None:
     parser.add_argument("--partitions", type=int, default=10000)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--settle", type=float, default=120, help="most seconds to wait for deletions to end")
-    bench = Bench(parser.parse_args(namespace=argparse.Namespace(build=BUILD)))
+    bench = Bench(parser.parse_args())
     with new_peers() as peers, Broker(peers.directory) as oxbow:
         sides = start_three(peers, oxbow)
         for side in sides:  # warms the JIT compilers up

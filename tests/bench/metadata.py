@@ -16,7 +16,6 @@ in the parts failover, recovery, crash and latency. The exit status is 1 if a ta
 import argparse
 import contextlib
 import itertools
-import os
 import subprocess
 import sys
 import time
@@ -31,7 +30,6 @@ import promotions  # noqa: E402
 import steal  # noqa: E402
 import transfers  # noqa: E402
 from beside_pulsar import wait_until_idle  # noqa: E402
-from binaries import BUILD  # noqa: E402
 from brokers import Member  # noqa: E402
 from buckets import CACHE, measure_latency  # noqa: E402
 from cluster import Cluster  # noqa: E402
@@ -242,7 +240,6 @@ def main() -> None:
     parser.add_argument("--slow-puts", type=float, default=0, help="latency: the share of PUTs that take a second")
     parser.add_argument("--session", type=int, default=10, help="takeover: the session timeout, in seconds")
     args, report = parser.parse_args(), Report()
-    os.environ["OX_BUILD"] = str(BUILD)  # for moves.py
     transfers.client_program()  # its download may need the proxy settings, which the next line removes
     use_dummy_credentials()
     for part in args.parts:

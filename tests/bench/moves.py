@@ -1,6 +1,6 @@
 """moves.py - what moving the storage costs the clients, and what it costs itself.
 
-    python moves.py [--build DIR] [--folder DIR] [--only pauses,copy,throttle,cursors] [--windows N] [--gb G] [--cursors N]
+    python moves.py [--folder DIR] [--only pauses,copy,throttle,cursors] [--windows N] [--gb G] [--cursors N]
 
 pauses    the longest gap between acknowledgements in windows with a switch and without, interleaved, at 2,000 and 20,000 messages/s
 copy      move-data without a limit beside a plain copy (read, write, fdatasync every 64 MiB) of the same bytes, interleaved
@@ -22,7 +22,9 @@ import tempfile
 import time
 
 import steal
-from footprint import Report, client_of, memory_mb, stored_mb
+from footprint import Report, client_of, memory_mb  # also puts tests/lib on the path
+from binaries import BUILD
+from oxbowd import Broker
 
 MEDIAN_MS, MAXIMUM_MS = 20, 40  # how much later at most, with a switch in the window
 COPY_SHARE, RATE_SHARE, LATENCY_FACTOR = 0.70, 0.10, 2.0
@@ -30,14 +32,10 @@ CURSOR_MEMORY_MB = 128  # what a switch with 100,000 subscriptions of unloaded t
 SEGMENT = "storeSegmentSizeMB=64"
 
 
-def build(name):
-    return str(pathlib.Path(os.environ["OX_BUILD"]) / name)
-
-
 def load(broker, rate, seconds, **options):
     """Starts oxbow-bench; its result is what `finish` returns."""
     words = [word for name, value in options.items() for word in (f"--{name}", str(value))]
-    return subprocess.Popen([build("oxbow-bench"), "publish", "--service-url", broker.url, "--size", "1k", "--rate", str(rate),
+    return subprocess.Popen([BUILD / "oxbow-bench", "publish", "--service-url", broker.url, "--size", "1k", "--rate", str(rate),
                              "--duration", f"{seconds * 1000:.0f}ms", "--warmup", "300ms", "--pause-window", f"{seconds * 1000:.0f}ms",
                              "-o", "json", *words], stdout=subprocess.PIPE, text=True)
 
@@ -63,7 +61,7 @@ def histogram(name, values):
     print(f"    {name:<16}" + "  ".join(f"<={bound:g}: {count}" if bound < 1e9 else f"more: {count}" for bound, count in zip(bounds, counts)))
 
 
-def measure_pauses(report, folder, Broker, args):
+def measure_pauses(report, folder, args):
     for rate in (2000, 20000):
         with Broker(folder / f"pauses{rate}") as broker:
             broker.start(SEGMENT)
@@ -127,7 +125,7 @@ def moved_bytes(broker):
     return next(stage for stage in stages if stage["name"] == "DATA_MOVED")["bytes"]
 
 
-def measure_copy(report, folder, Broker, args):
+def measure_copy(report, folder, args):
     with Broker(folder / "copy") as broker:
         broker.start(SEGMENT)
         fill(broker, args.gb)
@@ -153,7 +151,7 @@ def measure_copy(report, folder, Broker, args):
     shutil.rmtree(folder / "copy")
 
 
-def measure_throttle(report, folder, Broker, args):
+def measure_throttle(report, folder, args):
     rate, alone, beside, seen = 20 << 20, [], [], []
     with Broker(folder / "throttle") as broker:
         broker.start(SEGMENT)
@@ -200,7 +198,7 @@ def subscribe_many(broker, topics, each):
     client.close()
 
 
-def measure_cursors(report, folder, Broker, args):
+def measure_cursors(report, folder, args):
     topics = 100
     with Broker(folder / "cursors") as broker:
         broker.start(SEGMENT, "topicPreloadDelaySeconds=-1")
@@ -230,7 +228,6 @@ MEASURES = {"pauses": measure_pauses, "copy": measure_copy, "throttle": measure_
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", help="build folder with the programs (default: OX_BUILD, or build/)")
     parser.add_argument("--folder", help="where the data folders are made (default: the system's temporary folder)")
     parser.add_argument("--only", default=",".join(MEASURES), help="which measures")
     parser.add_argument("--windows", type=int, default=20, help="windows with a switch, and as many without")
@@ -238,12 +235,10 @@ def main():
     parser.add_argument("--gb", type=float, default=2, help="gigabytes to move")
     parser.add_argument("--cursors", type=int, default=100000, help="subscriptions of topics that are not loaded")
     args = parser.parse_args()
-    os.environ["OX_BUILD"] = args.build or os.environ.get("OX_BUILD") or str(pathlib.Path(__file__).resolve().parents[2] / "build")
-    from oxbowd import Broker
     report = Report()
     with tempfile.TemporaryDirectory(prefix="oxbow-moves-", dir=args.folder) as name:
         for measure in args.only.split(","):
-            MEASURES[measure](report, pathlib.Path(name), Broker, args)
+            MEASURES[measure](report, pathlib.Path(name), args)
     sys.exit(1 if report.missed else 0)
 
 

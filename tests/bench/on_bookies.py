@@ -11,7 +11,6 @@ from pathlib import Path
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
 from beside_pulsar import Bench, Side, cpu_seconds, name, resident_mb  # noqa: E402
-from binaries import BUILD  # noqa: E402
 from oxbowd import Broker  # noqa: E402
 from peers import BookieCluster, Pulsar, quorums  # noqa: E402
 from setups import new_peers, start_oxbow  # noqa: E402
@@ -64,7 +63,7 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=4, help="length of one measurement")
     parser.add_argument("--warmup", type=float, default=45, help="seconds of load for Pulsar's JIT compiler")
-    args = parser.parse_args(namespace=argparse.Namespace(build=BUILD))
+    args = parser.parse_args()
     with new_peers() as peers, Broker(peers.directory) as oxbow:
         zookeeper = peers.zookeeper()
         cluster = peers.bookkeeper(zookeeper, "bookies", 3)

@@ -1,6 +1,6 @@
 """operators.py - what operators' calls take, and what they cost those who publish meanwhile.
 
-    python operators.py [--build DIR] [--folder DIR] [--rounds N] [--topics N] [--only WORD]
+    python operators.py [--folder DIR] [--rounds N] [--topics N] [--only WORD]
 
 Prints each figure with its limit and ends with 1 if one is missed. Needs a Release build with `oxbow-bench-calls` (tests/bench/calls.c).
 """
@@ -18,6 +18,8 @@ import time
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE.parent / folder) for folder in ("lib", "interop")]
 import steal  # noqa: E402
+from binaries import BUILD  # noqa: E402
+from oxbowd import Broker  # noqa: E402
 from report import Report  # noqa: E402
 
 CTL_MS, MAKE_SECONDS, LIST_MS, METRICS_MS, TURN_MS, RATIO = 20, 20, 200, 300, 5, 1.5
@@ -29,7 +31,6 @@ MEMORY = pathlib.Path("/dev/shm")
 
 
 def program(name):
-    from oxbowd import BUILD
     found = [path for path in (BUILD / name, BUILD / "tests" / "bench" / name) if path.exists()]
     if not found:
         raise SystemExit(f"{name} is not in {BUILD}")
@@ -79,7 +80,7 @@ def timed_ms(broker, path):
     return took, answer
 
 
-def measure_ctl(report, folder, Broker):
+def measure_ctl(report, folder):
     with Broker(folder / "ctl") as broker:
         start(broker, "storeSegmentSizeMB=16")
         for words in (("tenants", "list"), ("namespaces", "list", "public"), ("topics", "list", NAMESPACE)):
@@ -94,7 +95,7 @@ def measure_ctl(report, folder, Broker):
 
 # ---- many topics
 
-def measure_make(report, folder, Broker, topics):
+def measure_make(report, folder, topics):
     """One call a topic: over one connection, then others over several; list and metrics with the first ones there."""
     with Broker(folder / "many") as broker:
         start(broker, "storeSegmentSizeMB=16")
@@ -110,7 +111,7 @@ def measure_make(report, folder, Broker, topics):
         broker.stop()
 
 
-def measure_wide(report, folder, Broker, topics):
+def measure_wide(report, folder, topics):
     with Broker(folder / "partitions") as broker:
         start(broker, "storeSegmentSizeMB=16")
         longest_turn_ms(broker)
@@ -184,7 +185,7 @@ def publish(broker, seconds, prepare):
     return said
 
 
-def measure_beside(report, folder, Broker, rounds):
+def measure_beside(report, folder, rounds):
     alone, beside, call_p99, turns = [], [], [], []
     with Broker(folder / "beside") as broker:
         start(broker, "storeSegmentSizeMB=64")
@@ -225,7 +226,7 @@ def scrape(broker):
         return (time.monotonic() - begin) * 1000, size
 
 
-def measure_metrics(report, folder, Broker, topics):
+def measure_metrics(report, folder, topics):
     """Topics that nobody uses, then each with a subscription, a consumer and messages of this interval: every line that a topic can have."""
     def pages(what):
         longest_turn_ms(broker)
@@ -249,28 +250,24 @@ def measure_metrics(report, folder, Broker, topics):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", help="build folder with the programs (default: OX_BUILD, or build/)")
     parser.add_argument("--folder", help="where the data folders are made (default: the system's temporary folder)")
     parser.add_argument("--rounds", type=int, default=3, help="of publishing with and without calls, in turns")
     parser.add_argument("--topics", type=int, default=10000)
     parser.add_argument("--only", choices=("ctl", "many", "wide", "metrics", "beside"), help="one of the parts")
     args = parser.parse_args()
-    if args.build:
-        os.environ["OX_BUILD"] = args.build
-    from oxbowd import Broker
     report = Report()
     with tempfile.TemporaryDirectory(prefix="oxbow-operators-", dir=args.folder) as name:
         folder = pathlib.Path(name)
         if args.only in (None, "ctl"):
-            measure_ctl(report, folder, Broker)
+            measure_ctl(report, folder)
         if args.only in (None, "many"):
-            measure_make(report, folder, Broker, args.topics)
+            measure_make(report, folder, args.topics)
         if args.only in (None, "wide"):
-            measure_wide(report, folder, Broker, args.topics)
+            measure_wide(report, folder, args.topics)
         if args.only in (None, "metrics"):
-            measure_metrics(report, folder, Broker, args.topics)
+            measure_metrics(report, folder, args.topics)
         if args.only in (None, "beside"):
-            measure_beside(report, folder, Broker, args.rounds)
+            measure_beside(report, folder, args.rounds)
     (MEMORY / f"oxbow-operators-{os.getpid()}.log").unlink(missing_ok=True)
     sys.exit(1 if report.missed else 0)
 

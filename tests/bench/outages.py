@@ -16,12 +16,12 @@ from pathlib import Path
 FOLDERS = "lib", "interop", "peers", "kafka", "soak", "outages"
 sys.path += [str(Path(__file__).resolve().parents[1] / folder) for folder in FOLDERS]
 import jvm  # noqa: E402
-import shipped  # noqa: E402
 from cloud import PARTITIONS, TOPIC, Cloud, Datacenter, await_writes  # noqa: E402
 from confluent_kafka.admin import AdminClient, NewTopic  # noqa: E402
 from kafka_server import Kafka, tool_command  # noqa: E402
 from kafka_variants import KafkaBroker  # noqa: E402
 from ports import HOST  # noqa: E402
+from receipts import producing  # noqa: E402
 from records import client_config  # noqa: E402
 from report import Report  # noqa: E402
 
@@ -59,26 +59,6 @@ class KafkaCloud(Datacenter):
 def create_topic(cloud, topic):
     admin = AdminClient(client_config(cloud.bootstrap))
     admin.create_topics([topic])[topic.topic].result()
-
-
-@contextlib.contextmanager
-def producing(bootstrap):
-    """Yields a function that ends the producer, and returns when each record was due and was acknowledged."""
-    java = [*jvm.command("kafka", shipped=shipped.KAFKA_TOOL_JVM), "-Dpeers.log.level=OFF"]
-    command = [*java, str(Path(__file__).with_name("SteadyProducer.java")), bootstrap, TOPIC, str(RATE), "1", "1"]
-
-    def finish():
-        lines = producer.communicate("\n", 300)[0].splitlines()
-        assert producer.returncode == 0, "a record was not acknowledged"
-        return [(int(due) / 1e9, int(acked) / 1e9) for due, acked in map(str.split, lines)]
-
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as producer:
-        try:
-            assert producer.stdout.readline() == "ready\n", "the producer did not start"
-            time.sleep(WARM_SECONDS)
-            yield finish
-        finally:
-            producer.kill()
 
 
 # ---- The events. The clock starts when the context has been entered.
@@ -136,7 +116,9 @@ ON_KAFKA = "no_peers", "machine"
 
 def measure_stop(report, cloud, name):
     (event, target), victim, is_oxbow = STOPS[name], cloud.busiest(), isinstance(cloud, Cloud)
-    with producing(cloud.bootstrap) as finish, event(cloud, victim):
+    with contextlib.ExitStack() as lasting, producing(cloud.bootstrap, TOPIC, RATE) as receipts:
+        time.sleep(WARM_SECONDS)
+        lasting.enter_context(event(cloud, victim))  # until the producer has ended
         began = time.monotonic()
         # Such a broker can go on acknowledging for a while, which is not yet the cure.
         while is_oxbow and name in ("no_bucket", "no_peers") and victim in cloud.leaders(asked=cloud.others(victim)[0]):
@@ -144,18 +126,19 @@ def measure_stop(report, cloud, name):
             time.sleep(0.2)
         fresh = await_writes(cloud.bootstrap) - began
         time.sleep(AFTERMATH_SECONDS)
-        running = max(acked - max(due, began) for due, acked in finish())
+    running = max(acked - max(due, began) for due, acked in receipts.times)
     side, target = ("Oxbow", target) if is_oxbow else ("Kafka", None)
     report.line(f"{name}, {side}: until a fresh client writes", fresh, "s", target, f"running Java: {running:.1f} s")
 
 
 def measure_slowdown(report, cloud, name):
     event, seconds = SLOWDOWNS[name]
-    with producing(cloud.bootstrap) as finish:
+    with producing(cloud.bootstrap, TOPIC, RATE) as receipts:
+        time.sleep(WARM_SECONDS)
         with event(cloud, cloud.busiest()):
             began = time.monotonic()
             time.sleep(seconds)
-        times = [(due, acked) for due, acked in finish() if began <= due < began + seconds]
+    times = [(due, acked) for due, acked in receipts.times if began <= due < began + seconds]
     rate = sum(acked < began + seconds for _, acked in times) / seconds
     remark = f"{rate:.0f} records/s; longest wait {max(acked - due for due, acked in times):.2f} s"
     report.line(f"{name}: pace lost", 100 * max(0, 1 - rate / RATE), "%", 1, remark)

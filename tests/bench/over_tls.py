@@ -19,7 +19,6 @@ from beside_pulsar import Bench, Side  # also puts tests/lib, tests/interop and 
 
 # isort: split
 import secured
-from binaries import BUILD
 from certificates import Authority
 from oxbowd import Broker
 from peers import Peers
@@ -102,7 +101,6 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=3)
     parser.add_argument("--clients", type=int, default=1000)
-    parser.set_defaults(build=BUILD)
     args = parser.parse_args()
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     with contextlib.ExitStack() as stack:

@@ -4,19 +4,16 @@ import argparse
 import contextlib
 import subprocess
 import time
-from collections.abc import Iterator
-from pathlib import Path
 from typing import NamedTuple
 
-import jvm
 import records
-import shipped
 from cluster import Cluster
 from postgres import Postgres
+from setups import java_client
 from transfers import progress
 
 TOPIC = "busy"
-Producer = subprocess.Popen[bytes]
+Producer = subprocess.Popen[str]
 
 
 class Case(NamedTuple):
@@ -34,22 +31,14 @@ CASES = {
 }
 
 
-@contextlib.contextmanager
-def producing(bootstrap: str, pause_ms: int) -> Iterator[Producer]:
-    java = jvm.command("kafka", shipped=shipped.KAFKA_TOOL_JVM)
-    logging = "-Dpeers.log.level=ERROR", "-Dpeers.log.target=SYSTEM_ERR"
-    command = [*java, *logging, str(Path(__file__).with_name("RoundProducer.java")), bootstrap, TOPIC, str(pause_ms)]
-    with subprocess.Popen(command, bufsize=0, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as producer:
-        try:
-            yield producer
-        finally:
-            producer.kill()
+def producing(bootstrap: str, pause_ms: int) -> contextlib.AbstractContextManager[Producer]:
+    return java_client("RoundProducer.java", bootstrap, TOPIC, pause_ms)
 
 
 def await_round(producer: Producer, last: bool = False) -> int:
     """Waits until every partition has acknowledged a record that is sent after this call, and returns its offset."""
     assert producer.stdin and producer.stdout
-    producer.stdin.write(b"." if last else b"?")
+    print("." if last else "?", end="", file=producer.stdin, flush=True)
     line = producer.stdout.readline()
     assert line, "the producer has failed"
     return int(line)

@@ -14,29 +14,18 @@ from contextlib import ExitStack
 from pathlib import Path
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
-import jvm  # noqa: E402
 import shipped  # noqa: E402
 from beside_pulsar import Bench, Results, Side, cpu_seconds  # noqa: E402
-from binaries import BUILD  # noqa: E402
 from memory_bucket import MemoryBucket  # noqa: E402
 from object_stores import use_dummy_credentials  # noqa: E402
 from oxbowd import Broker  # noqa: E402
 from server import announce  # noqa: E402
-from setups import DELAYS, new_peers, start_oxbow  # noqa: E402
+from setups import DELAYS, java_client, new_peers, start_oxbow  # noqa: E402
 
 TRANSACTIONS = {1: 1000, 50: 10_000}  # of one measurement, by the number in flight
 TRANSACTIONS_WITH_UPLOADS = {1: 10, 50: 500}
 RATE, RATE_TARGET = "transactions/s", 2
 P99, P99_TARGET = "commit p99, ms", 0.5
-
-
-def start_client(stack: ExitStack) -> subprocess.Popen[str]:
-    announce("The client", {"enableBatching": False}, shipped.KAFKA_TOOL_JVM)
-    java = jvm.command("pulsar", shipped=shipped.KAFKA_TOOL_JVM)
-    command = [*java, str(Path(__file__).with_name("TransactionLoad.java"))]
-    client = stack.enter_context(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
-    stack.callback(client.kill)
-    return client
 
 
 def start_sides(stack: ExitStack, args: argparse.Namespace) -> list[Side]:
@@ -85,10 +74,12 @@ def main() -> None:
         choices=("uploads", "fast-writes"),
         help="only Oxbow, on a bucket whose PUT takes 100 ms: each write waits for its upload, or for PostgreSQL",
     )
-    bench = Bench(args := parser.parse_args(namespace=argparse.Namespace(build=BUILD)))
+    bench = Bench(args := parser.parse_args())
     counts = TRANSACTIONS_WITH_UPLOADS if args.bucket == "uploads" else TRANSACTIONS
     with ExitStack() as stack:
-        sides, client = start_sides(stack, args), start_client(stack)
+        sides = start_sides(stack, args)
+        announce("The client", {"enableBatching": False}, shipped.KAFKA_TOOL_JVM)
+        client = stack.enter_context(java_client("TransactionLoad.java", jars="pulsar"))
         for side in sides:
             warm_up(client, side, counts, args.warmup if side.name == "pulsar" else args.warmup / 5)
         for in_flight, count in counts.items():

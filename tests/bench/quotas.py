@@ -17,7 +17,6 @@ TESTS = Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / folder) for folder in ("lib", "interop", "peers", "kafka", "demo", "../tools")]
 from beside_kafka import FREE_DELETED, KafkaSide  # noqa: E402
 from beside_pulsar import Bench, Results  # noqa: E402
-from binaries import BUILD  # noqa: E402
 from client_quotas import FETCH, PRODUCE, set_quota  # noqa: E402
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition  # noqa: E402
 from mirroring import Log  # noqa: E402
@@ -95,7 +94,7 @@ def main() -> None:
     parser.add_argument("--batch-bytes", type=int, default=1_000_000, help="the greedy producer's batch.size")
     parser.add_argument("--seconds", type=float, default=11, help="of one measurement; Kafka's window has 11")
     parser.add_argument("--warmup", type=float, default=15, help="seconds of load for Kafka's JIT compiler")
-    bench = Bench(args := parser.parse_args(namespace=argparse.Namespace(build=BUILD)))
+    bench = Bench(args := parser.parse_args())
     with new_peers() as peers, Broker(peers.directory) as oxbow:
         brokers = {"oxbow": start_oxbow(oxbow), "kafka": peers.kafka(FREE_DELETED)}
         sides = [KafkaSide(name, broker.bootstrap, broker.process.pid) for name, broker in brokers.items()]

@@ -5,10 +5,8 @@ import itertools
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from pathlib import Path
 
-import jvm
-import shipped
+from setups import java_client
 
 
 @dataclasses.dataclass
@@ -35,22 +33,9 @@ class Receipts:
 @contextmanager
 def producing(bootstrap: str, topic: str, rate: int, sample: int = 1, producers: int = 1) -> Iterator[Receipts]:
     """The receipts are filled in on exit, for one record in `sample`. The very first record has none."""
-    program = Path(__file__).with_name("SteadyProducer.java")
-    java = [*jvm.command("kafka", shipped=shipped.KAFKA_TOOL_JVM), "-Dpeers.log.level=ERROR"]
-    command = [
-        *java,
-        "-Dpeers.log.target=SYSTEM_ERR",
-        str(program),
-        bootstrap,
-        topic,
-        *map(str, (rate, sample, producers)),
-    ]
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as producer:
-        try:
-            assert producer.stdout and producer.stdout.readline() == "ready\n", "the producer did not start"
-            yield (receipts := Receipts(producer))
-            lines = producer.communicate("\n", 300)[0].splitlines()
-        finally:
-            producer.kill()
+    with java_client("SteadyProducer.java", bootstrap, topic, rate, sample, producers) as producer:
+        assert producer.stdout and producer.stdout.readline() == "ready\n", "the producer did not start"
+        yield (receipts := Receipts(producer))
+        lines = producer.communicate("\n", 300)[0].splitlines()
     assert producer.returncode == 0, "a record was not acknowledged"
     receipts.times = [(int(due) / 1e9, int(acked) / 1e9) for due, acked in map(str.split, lines)]

@@ -20,7 +20,6 @@ from typing import Any
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
 from beside_pulsar import Bench, Results, Side, SideFailedError, cpu_seconds, wait_until_idle  # noqa: E402
-from binaries import BUILD  # noqa: E402
 from oxbowd import Broker  # noqa: E402
 from peers import Peers, Pulsar  # noqa: E402
 from rest import JSON, request, topic_path  # noqa: E402
@@ -171,7 +170,7 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=6, help="delay: length of one measurement")
     parser.add_argument("--topics", type=int, default=1000, help="idle: number of topics")
     parser.add_argument("--idle-seconds", type=float, default=60, help="idle: length of the measurement")
-    args = parser.parse_args(namespace=argparse.Namespace(build=BUILD))
+    args = parser.parse_args()
     bench = Bench(args)
     if set(args.parts) - {"idle"}:
         with contextlib.ExitStack() as stack:

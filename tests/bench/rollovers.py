@@ -7,19 +7,18 @@ and the same for a topic whose segments are too large to fill.
 
 import argparse
 import statistics
-import subprocess
 import sys
 import time
 from pathlib import Path
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
 import jvm  # noqa: E402
-import shipped  # noqa: E402
 from beside_kafka import write_to_each  # noqa: E402
 from confluent_kafka import Producer  # noqa: E402
 from confluent_kafka.admin import NewTopic  # noqa: E402
 from fast_writes import OxbowCluster, clusters  # noqa: E402
 from object_stores import use_dummy_credentials  # noqa: E402
+from receipts import producing  # noqa: E402
 
 PARTITIONS, RATE, PERIOD_S, WARMUP_S = 16, 500, 3.3, 5
 SEGMENT_BYTES = 4 << 20  # the Java producer alone takes two minutes to fill it
@@ -37,30 +36,22 @@ def fill_segment(producer: Producer, topic: str) -> None:
         time.sleep(PERIOD_S / 64)
 
 
-def measure(side: OxbowCluster, java: list[str], segment_bytes: int, periods: int) -> list[float]:
+def measure(side: OxbowCluster, segment_bytes: int, periods: int) -> list[float]:
     """The slowest acknowledgement of each period, in ms."""
     topic = f"segments-{segment_bytes}"
     side.admin.create_topics([NewTopic(topic, PARTITIONS, config={"segment.bytes": segment_bytes})])[topic].result()
     write_to_each(side.bootstrap, [topic], PARTITIONS)
     filler = Producer({"bootstrap.servers": side.bootstrap})
-    command = [*java, str(Path(__file__).with_name("SteadyProducer.java")), side.bootstrap, topic, str(RATE), "1", "1"]
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as producer:
-        try:
-            assert producer.stdout.readline() == "ready\n", "the producer did not start"
-            time.sleep(WARMUP_S)
-            for _ in range(periods):
-                fill_segment(filler, topic)
-            assert filler.flush(60) == 0
-            lines = producer.communicate("\n", 60)[0].splitlines()
-        finally:
-            producer.kill()
-    assert producer.returncode == 0, "a record was not acknowledged"
+    with producing(side.bootstrap, topic, RATE) as receipts:
+        time.sleep(WARMUP_S)
+        for _ in range(periods):
+            fill_segment(filler, topic)
+        assert filler.flush(60) == 0
     slowest = [0.0] * periods
-    for number, line in enumerate(lines):
-        due, acknowledged = map(int, line.split())
+    for number, (due, acknowledged) in enumerate(receipts.times):
         period = int((number / RATE - WARMUP_S) // PERIOD_S)
         if 0 <= period < periods and number % PARTITIONS != PARTITIONS - 1:
-            slowest[period] = max(slowest[period], (acknowledged - due) / 1e6)
+            slowest[period] = max(slowest[period], (acknowledged - due) * 1e3)
     return slowest
 
 
@@ -68,14 +59,13 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--periods", type=int, default=15, choices=range(1, 31), metavar="1..30")
     args = parser.parse_args()
-    logging = "-Dpeers.log.level=ERROR", "-Dpeers.log.target=SYSTEM_ERR"
-    java = [*jvm.command("kafka", shipped=shipped.KAFKA_TOOL_JVM), *logging]
+    jvm.command("kafka")  # its download may need the proxy settings, which the next line removes
     use_dummy_credentials()
     with clusters(["oxbow"]) as (side,):
         print("| rollovers | slowest in the median period, ms | slowest of all, ms |\n|---|---|---|")
         for segment_bytes in (1 << 30, SEGMENT_BYTES):
             before = count_rollovers(side)
-            slowest = measure(side, java, segment_bytes, args.periods)
+            slowest = measure(side, segment_bytes, args.periods)
             print(f"| {count_rollovers(side) - before:.0f} | {statistics.median(slowest):.0f} | {max(slowest):.0f} |")
 
 

@@ -20,7 +20,6 @@ from pathlib import Path
 TESTS = Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / folder) for folder in ("lib", "interop", "peers", "kafka", "demo", "../tools")]
 from beside_pulsar import Bench, Results, Side  # noqa: E402
-from binaries import BUILD  # noqa: E402
 from committers import commit_each  # noqa: E402
 from confluent_kafka import Producer  # noqa: E402
 from link import KafkaLink  # noqa: E402
@@ -137,7 +136,7 @@ def main() -> None:
         "--seconds", type=float, default=20, help="of a measurement of lag; one of rate takes a quarter"
     )
     parser.add_argument("--warmup", type=float, default=10, help="seconds of load before a measurement of lag")
-    bench = Bench(args := parser.parse_args(namespace=argparse.Namespace(build=BUILD)))
+    bench = Bench(args := parser.parse_args())
     with new_peers() as peers, Broker(peers.directory) as oxbow:
         with KafkaLink((kafka := peers.kafka()).port, {}) as link:
             link.delay = args.delay_ms / 1000

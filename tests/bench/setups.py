@@ -1,13 +1,16 @@
-"""The folders, peers and clusters that the benchmarks run on."""
+"""The folders, peers, clusters and Java clients that the benchmarks run on."""
 
 import contextlib
 import os
 import re
+import subprocess
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+import jvm
+import shipped
 from cluster import Cluster
 from deviations import Needed
 from memory_bucket import MemoryBucket
@@ -31,6 +34,19 @@ def new_peers() -> Iterator[Peers]:
     """Their servers run as they ship, and their `directory` is new."""
     with new_folder() as folder, Peers(folder, benchmark=True) as peers:
         yield peers
+
+
+@contextlib.contextmanager
+def java_client(source: str, *words: object, jars: str = "kafka") -> Iterator[subprocess.Popen[str]]:
+    """Runs a Java program of this folder like Kafka's tools, with pipes to and from it. It is killed in the end."""
+    java = jvm.command(*jars.split(), shipped=shipped.KAFKA_TOOL_JVM)
+    logging = "-Dpeers.log.level=ERROR", "-Dpeers.log.target=SYSTEM_ERR"
+    command = [*java, *logging, Path(__file__).with_name(source), *map(str, words)]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as client:
+        try:
+            yield client
+        finally:
+            client.kill()
 
 
 def start_oxbow(broker: Broker, *settings: str) -> Broker:

@@ -23,7 +23,6 @@ sys.path[:0] = [str(TESTS / folder) for folder in ("lib", "interop", "peers", "k
 import shipped  # noqa: E402
 from beside_kafka import FREE_DELETED, write_to_each  # noqa: E402
 from beside_pulsar import Bench, Results  # noqa: E402
-from binaries import BUILD  # noqa: E402
 from group_requests import set_configs  # noqa: E402
 from kafka_as_shipped import Cluster, cluster_of  # noqa: E402
 from oxbowd import Broker  # noqa: E402
@@ -115,7 +114,7 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=4, help="length of one measurement of latency")
     parser.add_argument("--warmup", type=float, default=30, help="seconds of small requests for the JIT compilers")
     parser.add_argument("--oxbow-only", action="store_true", help="leaves out Kafka, and so the targets")
-    bench = Bench(args := parser.parse_args(namespace=argparse.Namespace(build=BUILD)))
+    bench = Bench(args := parser.parse_args())
     announce("Kafka's perf tools", GROUP_CONFIGS, shipped.KAFKA_TOOL_JVM)
     with new_peers() as peers, Broker(peers.directory) as oxbow:
         start_oxbow(oxbow, f"kafkaGroupConsumerHeartbeatIntervalMs={HEARTBEAT_MS}")

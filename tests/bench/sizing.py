@@ -23,7 +23,6 @@ import bulk  # noqa: E402
 import protocol  # noqa: E402
 from beside_kafka import KafkaSide, write_to_each  # noqa: E402
 from beside_pulsar import Bench, Results, Side, null_server, resident_mb  # noqa: E402
-from binaries import BUILD  # noqa: E402
 from oxbowd import Broker  # noqa: E402
 from ports import HOST  # noqa: E402
 from report import Report  # noqa: E402
@@ -147,7 +146,6 @@ def main() -> None:
     parser.add_argument("--parts", nargs="+", choices=parts, default=parts)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--counts", nargs="+", type=int, default=[1000, 10_000])
-    parser.set_defaults(build=BUILD)
     args, report = parser.parse_args(), Report()
     _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))

@@ -227,7 +227,6 @@ def main() -> None:
     parser.add_argument("--plot", type=Path, default=BUILD / "bench/steady.svg")
     parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="a setting of the broker")
     args, report = parser.parse_args(), Report()
-    os.environ["OX_BUILD"] = str(BUILD)
     print("Changed settings:", *SETTINGS, *args.set)
     for part in args.parts:
         with tempfile.TemporaryDirectory(dir=os.environ.get("TMPDIR", "/var/tmp")) as work, Broker(work) as broker:

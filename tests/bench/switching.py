@@ -10,7 +10,6 @@ Exits with status 1 if a target is missed.
 """
 
 import argparse
-import os
 import statistics
 import subprocess
 import sys
@@ -23,7 +22,7 @@ from pathlib import Path
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
 import steal  # noqa: E402
 from binaries import BUILD  # noqa: E402
-from moves import build, finish, load, moved_bytes  # noqa: E402
+from moves import finish, load, moved_bytes  # noqa: E402
 from moving import Operator  # noqa: E402
 from oxbowd import Broker  # noqa: E402
 from peers import Peers  # noqa: E402
@@ -72,7 +71,7 @@ def measure_copy(report: Report, new_move: Callable[[], Move], args: argparse.Na
         finish(load(move.broker, 40000, args.megabytes / 40, topics=8, batch=args.batch, **{"batch-delay": "50ms"}))
         for _ in steal.rounds(args.rounds + 1, plain, moved):
             move.switch()
-            plain.append(float(subprocess.check_output([build("oxbow-bench-copy"), *reversed(move.uris)])))
+            plain.append(float(subprocess.check_output([BUILD / "oxbow-bench-copy", *reversed(move.uris)])))
             seconds = move.move_data()
             moved.append(moved_bytes(move.broker) / seconds)
             move.timed("cleanup", "--force")
@@ -166,7 +165,6 @@ ON_BOOKIES = {"copy": measure_copy, "gap": measure_gap, "topics": measure_topics
 
 
 def main() -> None:
-    os.environ["OX_BUILD"] = str(BUILD)  # for moves.py
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("measures", nargs="+", choices=[*ON_BOOKIES, "embedded"])
     parser.add_argument("--folder", help="where the data is kept (default: the temporary directory)")

@@ -15,7 +15,6 @@ from pathlib import Path
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
 import steal  # noqa: E402
 from beside_pulsar import Bench, Results, Side  # noqa: E402
-from binaries import BUILD  # noqa: E402
 from oxbowd import Broker  # noqa: E402
 from peers import Peers, quorums  # noqa: E402
 from rawpulsar import Connection  # noqa: E402
@@ -75,7 +74,7 @@ def main() -> None:
     parser.add_argument("--duration", default="1500ms", help="length of one publishing run")
     parser.add_argument("--creation-rounds", type=int, default=3)
     parser.add_argument("--versions", type=int, default=100)
-    args = parser.parse_args(namespace=argparse.Namespace(build=BUILD))
+    args = parser.parse_args()
     bench = Bench(args)
     with new_folder() as work:
         with Broker(work / "embedded") as embedded:

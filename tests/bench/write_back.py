@@ -19,7 +19,6 @@ from pathlib import Path
 TESTS = Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / folder) for folder in ("lib", "interop", "peers", "kafka", "demo", "../tools")]
 from beside_pulsar import Bench  # noqa: E402
-from binaries import BUILD  # noqa: E402
 from confluent_kafka import Producer  # noqa: E402
 from kafka_server import Kafka  # noqa: E402
 from kafka_variants import start  # noqa: E402
@@ -127,7 +126,7 @@ def main() -> None:
     parser.add_argument("--rate", type=int, default=20000, help="records a second")
     parser.add_argument("--seconds", type=float, default=45, help="of each measurement")
     parser.add_argument("--warmup", type=float, default=20, help="seconds of load before it, for the JIT compilers")
-    bench = Bench(args := parser.parse_args(namespace=argparse.Namespace(build=BUILD, rounds=1)))
+    bench = Bench(args := parser.parse_args(namespace=argparse.Namespace(rounds=1)))
     with new_peers() as peers, Broker(peers.directory) as oxbow:
         kafka = peers.kafka()
         write_back = WriteBack(bench, peers, kafka, Mirror(start_oxbow(oxbow)).create(kafka, refresh_ms=3000))
