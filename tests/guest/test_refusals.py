@@ -56,6 +56,20 @@ def test_what_a_guest_refuses_to_set_is_preserved(site, namespace, guest):
     assert site.must(site.pulsar, "GET", quota)["msgRateIn"] == 7
 
 
+@pytest.mark.parametrize("creation", [("/subscription/s",), ("/partitions", 2)], ids=["plain", "partitioned"])
+def test_a_stored_shadow_source_can_be_written_back_and_removed(site, namespace, guest, creation):
+    topic, key = f"persistent/{namespace}/t", "PULSAR.SHADOW_SOURCE"
+    path, stored = f"{topic}/properties", {key: f"persistent://{namespace}/source"}
+    site.must(site.pulsar, "PUT", topic + creation[0], *creation[1:])
+    site.must(site.pulsar, "PUT", path, stored)
+    site.take(namespace)
+    site.must(guest, "PUT", path, stored | {"a": "b"})
+    assert site.rest(guest, "PUT", path, {key: f"persistent://{namespace}/other"}).status == 501
+    assert site.must(guest, "GET", path) == stored | {"a": "b"}
+    site.must(guest, "DELETE", f"{path}?key={key}")
+    assert site.must(guest, "GET", path) == {"a": "b"}
+
+
 def test_schema_calls_for_pulsars_topic_work_through_a_guest(site, namespace, guest):
     site.must(site.pulsar, "PUT", f"persistent/{namespace}/t/subscription/s")
     path, schema = f"schemas/{namespace}/t", {"type": "STRING", "schema": "", "properties": {}}
