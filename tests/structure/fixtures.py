@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""No setting reaches a test unseen: helpers import no test file, and shared fixtures take theirs from one table."""
+"""No setting reaches a test unseen: no file imports a test file, and shared fixtures take theirs from one table."""
 
 import json
 import re
@@ -9,17 +9,17 @@ import tree
 TESTS = tree.TOP / "tests"
 SETTINGS = {key["name"] for key in json.loads((tree.TOP / "spec/config.json").read_text())["keys"]}
 IMPORT = re.compile(r"^ *(?:from|import) (\w+)", re.MULTILINE)
+TEST_IMPORT = re.compile(r"^ *(?:from|import) (?:[\w.]+, *)*[\w.]*?\b(test_\w+|conftest)\b", re.MULTILINE)
 LITERAL = re.compile(r'"([\w.]+)=[-\w.]+"')
-MAY_IMPORT_TESTS = {"bench/limits.py"}  # it times the steps of one test, and nothing imports it
 SITE = re.compile(r"^ *class (\w*Site)\b", re.MULTILINE)  # the usual name of a second builder of clusters
 
 
 def findings():
-    for path in sorted(TESTS.glob("*/*.py")):
+    for path in sorted(TESTS.rglob("*.py")):
         name = str(path.relative_to(TESTS))
         modules = IMPORT.findall(path.read_text())
-        if not path.name.startswith("test_") and name not in MAY_IMPORT_TESTS:
-            yield from (f"tests/{name}: imports {module}" for module in modules if module.startswith("test_"))
+        for module in TEST_IMPORT.findall(path.read_text()):
+            yield f"tests/{name}: imports {module}; move what it needs to a helper module"
         for site in SITE.findall(path.read_text()):
             yield f"tests/{name}: build {site} on Cluster of tests/lib/cluster.py, and name it for what it adds"
         if path.name == "conftest.py":
@@ -28,4 +28,4 @@ def findings():
                     yield f"{file.relative_to(tree.TOP)}: sets {setting}"
 
 
-tree.report(list(findings()), "helpers import no test file, and fixtures take settings from tests/lib/deviations.py")
+tree.report(list(findings()), "no file imports a test file, and fixtures take settings from tests/lib/deviations.py")
