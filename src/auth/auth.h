@@ -164,11 +164,11 @@ void ox_auth_audit(struct ox_auth *auth, const struct ox_principal *who, const c
 bool ox_auth_authorizes(const struct ox_auth *auth);
 
 // Kafka's ACLs, which are consulted for the requests of every port.
-enum ox_auth_acl_verdict { OX_AUTH_ACL_NONE, OX_AUTH_ACL_ALLOW, OX_AUTH_ACL_DENY };
+enum ox_auth_acl_decision { OX_AUTH_ACL_NONE, OX_AUTH_ACL_ALLOW, OX_AUTH_ACL_DENY };
 struct ox_auth_acls {
     // If an ACL applies and `rule` is not NULL, a sentence that names it is appended.
-    enum ox_auth_acl_verdict (*match)(const struct ox_auth_acls *acls, const struct ox_names *names, const char *peer,
-                                      const struct ox_auth_request *request, struct ox_str *rule);
+    enum ox_auth_acl_decision (*match)(const struct ox_auth_acls *acls, const struct ox_names *names, const char *peer,
+                                       const struct ox_auth_request *request, struct ox_str *rule);
     // Implements ox_auth_find_principal.
     const char *(*find_principal)(const struct ox_auth_acls *acls, const char *role);
 };

@@ -187,7 +187,7 @@ static bool topic_is_reserved(const struct question *q)
            because(q, true, "%s is reserved for brokers and admins", r->topic);
 }
 
-static enum ox_auth_acl_verdict acls_match(const struct question *q, struct ox_str *rule)
+static enum ox_auth_acl_decision acls_match(const struct question *q, struct ox_str *rule)
 {
     const struct ox_auth_acls *acls = q->auth->acls;
     struct ox_names names = ox_names_of(q->auth, q->role, q->certificate);
@@ -195,11 +195,11 @@ static enum ox_auth_acl_verdict acls_match(const struct question *q, struct ox_s
     return acls ? acls->match(acls, &names, q->peer, q->request, rule) : OX_AUTH_ACL_NONE;
 }
 
-static bool acls_decide(const struct question *q, enum ox_auth_acl_verdict verdict)
+static bool acls_decide(const struct question *q, enum ox_auth_acl_decision decision)
 {
     if (q->rule)
         acls_match(q, q->rule);
-    return verdict == OX_AUTH_ACL_ALLOW;
+    return decision == OX_AUTH_ACL_ALLOW;
 }
 
 static bool deny_by_default(const struct question *q)
@@ -224,7 +224,7 @@ static bool role_decide(const struct question *q)
             return because(q, true, "%s is in superUserRoles", superuser);
     if (request_uses(q->request, "/__mirror_state"))
         return because(q, false, "%s controls mirrors, which are for superusers", q->request->topic);
-    enum ox_auth_acl_verdict acl = acls_match(q, NULL);
+    enum ox_auth_acl_decision acl = acls_match(q, NULL);
     if (acl == OX_AUTH_ACL_DENY)
         return acls_decide(q, acl);
     if (role_is_tenant_admin(q))

@@ -387,5 +387,5 @@ void backend_fini(struct backend *be)
     membership_fini(&be->membership);
     home_fini(&be->home);
     if (be->restore)
-        generation_verdicts_fini(&be->restore->mismatched);
+        generation_findings_fini(&be->restore->mismatched);
 }

@@ -110,7 +110,7 @@ static ox_step recovery_attempt(struct ox_seq *s)
         return OX_FINISH(s, OX_E_CANCELED);
     ox_str_fini(&r->plan);
     ox_str_fini(&r->trouble);
-    bool awaits_broker = r->triage.verdict == TRIAGE_AWAIT_BROKER; // which needs the lock to add what it knows
+    bool awaits_broker = r->triage.decision == TRIAGE_AWAIT_BROKER; // which needs the lock to add what it knows
     r->triage = (struct triage){.facts = {.has_served = r->was_serving || b->rejoin.active,
                                           .has_connected = b->backend.meta != NULL,
                                           .was_stale = r->was_stale},
@@ -174,7 +174,7 @@ static ox_step recovery_judge(struct ox_seq *s)
     if (b->stop_wanted)
         return OX_FINISH(s, OX_E_CANCELED);
     if (r->outcome == OX_OK) {
-        ox_warn(b->log, "oxbowd.recovery.done", "restored=%d hint=" OX_LOG_Q, r->triage.verdict == TRIAGE_RESTORE,
+        ox_warn(b->log, "oxbowd.recovery.done", "restored=%d hint=" OX_LOG_Q, r->triage.decision == TRIAGE_RESTORE,
                 "the metadata is complete, and the broker starts again");
         membership_lost(&b->backend.membership);
         b->lost(b);
@@ -185,7 +185,7 @@ static ox_step recovery_judge(struct ox_seq *s)
     if (!r->has_called)
         recovery_show(r, "it is recovering by itself, and tries again in a few seconds");
     ox_warn(b->log, "oxbowd.recovery.waiting", "reason=" OX_LOG_Q, ox_str_get(&r->trouble));
-    bool was_costly = r->triage.verdict == TRIAGE_RESTORE; // it may have read the whole bucket
+    bool was_costly = r->triage.decision == TRIAGE_RESTORE; // it may have read the whole bucket
     uint64_t pause_max_ns = was_costly ? RECOVERY_PATIENCE_NS : RECOVERY_PAUSE_MAX_NS;
     return OX_SLEEP(s, ox_backoff_next(&r->backoff, s->loop, RECOVERY_PAUSE_FIRST_NS, pause_max_ns), recovery_attempt);
 }
@@ -200,7 +200,7 @@ static void recovery_over(struct ox_seq *s, enum ox_err err)
     if (err == OX_E_CANCELED && !r->has_called) {
         ox_str_fini(&b->trouble);
         ox_str_adds(&b->trouble, "stopped while recovering the metadata; the next start continues with that");
-    } else if (err == OX_E_LOCKED || r->triage.verdict == TRIAGE_FOREIGN) { // the first refusal advises a restore
+    } else if (err == OX_E_LOCKED || r->triage.decision == TRIAGE_FOREIGN) { // the first refusal advises a restore
         ox_str_fini(&b->trouble);
         ox_str_adds(&b->trouble, ox_str_get(&r->trouble));
     } else if (r->trouble.len > 0) {

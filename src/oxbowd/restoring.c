@@ -46,7 +46,7 @@ static ox_step restoring_triage(struct ox_seq *s)
 static ox_step restoring_open_storages(struct ox_seq *s)
 {
     struct backend *be = backend_of(s);
-    if (be->restore->automatic && be->restore->automatic->verdict == TRIAGE_SETTLED)
+    if (be->restore->automatic && be->restore->automatic->decision == TRIAGE_SETTLED)
         return OX_FINISH(s, OX_OK);
     backend_open_storages(be, restoring_step(s));
     return OX_WAIT(s, restoring_open_changes);
@@ -82,7 +82,7 @@ static ox_step restoring_run(struct ox_seq *s)
 static ox_step restoring_advance(struct ox_seq *s)
 {
     struct backend *be = backend_of(s);
-    if (be->restore->automatic ? be->restore->automatic->verdict == TRIAGE_COMPLETE : be->restore->dry_run || be->is_preview)
+    if (be->restore->automatic ? be->restore->automatic->decision == TRIAGE_COMPLETE : be->restore->dry_run || be->is_preview)
         return OX_FINISH(s, OX_OK);
     backend_start_generations(be, restoring_step(s));
     return OX_WAIT(s, restoring_advanced);

@@ -258,16 +258,16 @@ static enum outcome sender_handle(struct sender *s, const struct ox_entry *entry
     struct ox_entry_view view;
     if (ox_pos_cmp(entry->pos, s->end) > 0)
         return OUTCOME_STOPPED;
-    enum ox_feed_verdict verdict = ox_feed_judge(&s->feed, entry, &view);
-    if (verdict == OX_FEED_MALFORMED) {
+    enum ox_feed_visibility visibility = ox_feed_judge(&s->feed, entry, &view);
+    if (visibility == OX_FEED_MALFORMED) {
         s->next = (struct sender_next){.is_known = true, .goes_alone = true, .schema_version = -1};
         if (!sender_oldest(s))
             ox_str_addf(&s->error, "the entry at " OX_POS_FMT " is malformed: skip it", OX_POS_ARG(entry->pos));
         return OUTCOME_STOPPED;
     }
-    if (verdict != OX_FEED_HIDDEN)
+    if (visibility != OX_FEED_HIDDEN)
         sender_note_received(s, &view);
-    if (verdict == OX_FEED_HIDDEN || view.meta.replicated_from.data || !ox_message_is_for(view.parts.metadata, s->cluster))
+    if (visibility == OX_FEED_HIDDEN || view.meta.replicated_from.data || !ox_message_is_for(view.parts.metadata, s->cluster))
         return OUTCOME_PASSED;
     struct ox_ml_observer *kafka = sender_sub(s)->topic->ml->observer;
     bool is_copy = kafka && kafka->is_copy && !ox_entry_is_native(&view) && kafka->is_copy(kafka, entry->data);

@@ -172,7 +172,7 @@ bool txn_is_owned_by(const struct ox_txn *txn, const char *role)
     return !txn->owner || (role && strcmp(txn->owner, role) == 0);
 }
 
-enum txn_verdict txn_judge(const struct ox_txn *txn, enum ox_txn_verb verb, uint64_t connection)
+enum txn_admission txn_judge(const struct ox_txn *txn, enum ox_txn_verb verb, uint64_t connection)
 {
     OX_ASSERT(verb == OX_TXN_ADD || verb == OX_TXN_COMMIT || verb == OX_TXN_ABORT);
     if (txn->status == TXNPB__STATUS__OPEN)

@@ -76,7 +76,7 @@ enum ox_txn_verb {
     OX_TXN_ABORT,
 };
 
-enum txn_verdict {
+enum txn_admission {
     TXN_PROCEED,  // it is open
     TXN_AWAIT,    // it is being ended in the same way
     TXN_REPEATED, // it has finished in the same way, and the caller may have missed the answer
@@ -86,6 +86,6 @@ enum txn_verdict {
 // True if a role, which may be NULL, can use the transaction without being a superuser.
 bool txn_is_owned_by(const struct ox_txn *txn, const char *role);
 // Decides about an ADD, COMMIT or ABORT that came over `connection` (see ox_txn_request).
-enum txn_verdict txn_judge(const struct ox_txn *txn, enum ox_txn_verb verb, uint64_t connection);
+enum txn_admission txn_judge(const struct ox_txn *txn, enum ox_txn_verb verb, uint64_t connection);
 
 #endif

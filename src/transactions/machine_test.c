@@ -1,4 +1,4 @@
-// machine_test.c - records, the low-water mark, the bounds, and the verdict for each status and verb.
+// machine_test.c - records, the low-water mark, the bounds, and the admission for each status and verb.
 #include "transactions/machine.h"
 
 #include "broker/fixture.h"
@@ -84,10 +84,10 @@ static void test_memory_is_bounded(void **state)
     assert_true(ox_txn_table_evict(table, OX_TXN_FINISHED_MS, &id));
 }
 
-static void test_verdicts(void **state)
+static void test_admissions(void **state)
 {
     (void)state;
-    static const enum txn_verdict to_add_commit_abort[][3] = {
+    static const enum txn_admission to_add_commit_abort[][3] = {
         [S(OPEN)] = {TXN_PROCEED, TXN_PROCEED, TXN_PROCEED}, [S(COMMITTING)] = {TXN_TOO_LATE, TXN_AWAIT, TXN_TOO_LATE},
         [S(COMMITTED)] = {TXN_GONE, TXN_REPEATED, TXN_GONE}, [S(ABORTING)] = {TXN_TOO_LATE, TXN_TOO_LATE, TXN_AWAIT},
         [S(ABORTED)] = {TXN_GONE, TXN_GONE, TXN_REPEATED},
@@ -120,7 +120,7 @@ int main(void)
         CASE(test_low_water_mark_stays_below_every_active_transaction),
         CASE(test_only_an_open_transaction_expires),
         CASE(test_memory_is_bounded),
-        CASE(test_verdicts),
+        CASE(test_admissions),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

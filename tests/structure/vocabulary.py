@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Messages and help texts use the terms that operators know, not the code's private ones (docs/reference/glossary.md).
 
+The names of types say what they hold, and avoid a few words that could mean anything.
+
 vocabulary.py BUILD-FOLDER
 """
 
@@ -20,6 +22,8 @@ PRIVATE = {
 }
 # The name of an internal operation, which only a debugger shows, and two lists of JSON members.
 ALLOWED = {"close place", "topic cursor ledger entry place tries", "place ledger physical"}
+VAGUE_TYPE = re.compile(r"^(?:struct|enum) \w*(?:survey|census|verdict)\w* \{", re.MULTILINE)
+EXEMPT = set((tree.TOP / "scripts/lint-exempt.txt").read_text().splitlines())
 
 STRING = r'"(?:\\.|[^"\\\n])*"'
 TOKEN = re.compile(rf"//[^\n]*|/\*.*?\*/|'(?:\\.|[^'\\\n])*'|(?P<strings>{STRING}(?:\s*{STRING})*)", re.DOTALL)
@@ -35,10 +39,12 @@ def sentences(content):
 
 def findings(path):
     content = path.read_text()
+    if str(name := path.relative_to(tree.TOP)) not in EXEMPT:
+        yield from (f'{name}: "{found}": name what it holds' for found in VAGUE_TYPE.findall(content))
     for offset, text in sentences(content):
         for pattern, term in PRIVATE.items():
             if found := re.search(pattern, text):
-                yield f'{path.relative_to(tree.TOP)}:{tree.line_of(content, offset)}: "{found[0]}": write {term}'
+                yield f'{name}:{tree.line_of(content, offset)}: "{found[0]}": write {term}'
 
 
 def main():

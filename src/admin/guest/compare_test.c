@@ -27,7 +27,7 @@
 #define VIEW "loadManagerServiceUnitStateTableViewClassName"
 #define METADATA_VIEW VIEW "=" EXTENSIONS "channel.ServiceUnitStateMetadataStoreTableViewImpl"
 
-enum verdict { AGREES, LISTED, BLOCKS };
+enum agreement { AGREES, LISTED, BLOCKS };
 
 // Settings from "name=value|name=value", as if a broker had answered with them.
 static json_t *settings_new(const char *lines)
@@ -55,7 +55,7 @@ static json_t *first(const struct guest_report *r, const char *list)
     return json_array_get(json_object_get(r->json, list), 0);
 }
 
-static enum verdict verdict_of(const struct guest_report *r, const char *list)
+static enum agreement agreement_of(const struct guest_report *r, const char *list)
 {
     assert_in_range(json_array_size(json_object_get(r->json, list)), 0, 1);
     assert_int_equal(ox_json_true(r->json, "ready"), !ox_json_true(first(r, list), "blocking"));
@@ -64,7 +64,7 @@ static enum verdict verdict_of(const struct guest_report *r, const char *list)
 
 static const struct {
     const char *both, *name, *pulsar, *guest;
-    enum verdict verdict;
+    enum agreement agreement;
     const char *value; // of the line, if it is not Pulsar's text
 } differences[] = {
     {"", "defaultRetentionTimeInMinutes", "60", "59", BLOCKS, NULL},
@@ -137,7 +137,7 @@ static const struct {
     {"", "subscriptionTypesEnabled", "[Shared, Failover]", "Shared", BLOCKS, "Shared,Failover"},
 };
 
-static void test_each_difference_has_its_verdict_and_a_line_that_ends_it(void **state)
+static void test_each_difference_has_its_agreement_and_a_line_that_ends_it(void **state)
 {
     (void)state;
     for (size_t i = 0; i < OX_COUNT(differences); i++) {
@@ -151,13 +151,13 @@ static void test_each_difference_has_its_verdict_and_a_line_that_ends_it(void **
             ox_asprintf("%s|%s=%s", both, name, differences[i].value ? differences[i].value : differences[i].pulsar);
         compare(&r, pulsar, guest);
         compare(&r, pulsar, guest);
-        if (verdict_of(&r, "settings") != differences[i].verdict)
-            fail_msg("%s against %s: verdict %d", pulsar, guest, verdict_of(&r, "settings"));
-        assert_int_equal(ox_json_text_is(first(&r, "findings"), "subject", name), differences[i].verdict == BLOCKS);
-        if (differences[i].verdict != AGREES) {
+        if (agreement_of(&r, "settings") != differences[i].agreement)
+            fail_msg("%s against %s: agreement %d", pulsar, guest, agreement_of(&r, "settings"));
+        assert_int_equal(ox_json_text_is(first(&r, "findings"), "subject", name), differences[i].agreement == BLOCKS);
+        if (differences[i].agreement != AGREES) {
             assert_string_equal(ox_json_text(first(&r, "settings"), "line"), agreeing + strlen(both) + 1);
             compare(&after, pulsar, agreeing);
-            assert_int_equal(verdict_of(&after, "settings"), AGREES);
+            assert_int_equal(agreement_of(&after, "settings"), AGREES);
         }
         ox_free(pulsar);
         ox_free(guest);
@@ -174,10 +174,10 @@ static void test_values_that_depend_on_other_settings(void **state)
     guest_report_init(&r);
     compare(&r, "zookeeperServers=zk-0.zk:2181|" BOOKIES "=",
             "metadataStoreUrl=zk:10.0.0.1:2181|" BOOKIES "=zk://10.0.0.1/ledgers");
-    assert_int_equal(verdict_of(&r, "settings"), AGREES);
+    assert_int_equal(agreement_of(&r, "settings"), AGREES);
     compare(&r, EVICT "backlogQuotaDefaultLimitGB=0.5|backlogQuotaDefaultLimitBytes=10",
             EVICT "backlogQuotaDefaultLimitBytes=10");
-    assert_int_equal(verdict_of(&r, "settings"), BLOCKS);
+    assert_int_equal(agreement_of(&r, "settings"), BLOCKS);
     assert_string_equal(ox_json_text(first(&r, "settings"), "line"), "backlogQuotaDefaultLimitBytes=536870912");
     guest_report_fini(&r);
 }
@@ -197,7 +197,7 @@ static void test_a_value_that_cannot_be_copied_blocks_without_a_line(void **stat
         struct guest_report r;
         guest_report_init(&r);
         compare(&r, cases[i][0], cases[i][1]);
-        assert_int_equal(verdict_of(&r, "settings"), BLOCKS);
+        assert_int_equal(agreement_of(&r, "settings"), BLOCKS);
         assert_true(json_is_null(json_object_get(first(&r, "settings"), "line")));
         assert_null(strstr(ox_json_text(first(&r, "findings"), "reason"), "hunter2"));
         assert_null(strchr(ox_json_text(first(&r, "findings"), "reason"), '\n'));
@@ -223,7 +223,7 @@ static void test_what_only_pulsar_has_is_named(void **state)
     (void)state;
     static const struct {
         const char *settings, *subject, *said;
-        enum verdict verdict;
+        enum agreement agreement;
     } cases[] = {
         {"brokerInterceptors=[]|entryFilterNames=[]|managedLedgerOffloadThresholdInSeconds=-2", NULL, NULL, AGREES},
         {"brokerInterceptors=[audit, quota]", "brokerInterceptors", "audit,quota", BLOCKS},
@@ -257,8 +257,8 @@ static void test_what_only_pulsar_has_is_named(void **state)
         guest_report_init(&r);
         guest_judge_pulsar(&r, (struct guest_side){"p:1", settings});
         guest_judge_pulsar(&r, (struct guest_side){"p:2", settings});
-        if (verdict_of(&r, "findings") != cases[at].verdict)
-            fail_msg("%s: verdict %d", cases[at].settings, verdict_of(&r, "findings"));
+        if (agreement_of(&r, "findings") != cases[at].agreement)
+            fail_msg("%s: agreement %d", cases[at].settings, agreement_of(&r, "findings"));
         if (cases[at].subject) {
             assert_string_equal(ox_json_text(first(&r, "findings"), "subject"), cases[at].subject);
             assert_non_null(strstr(ox_json_text(first(&r, "findings"), "reason"), cases[at].said));
@@ -292,7 +292,7 @@ static void test_transactions_must_be_shared_or_unused(void **state)
         guest_report_init(&r);
         guest_compare(&r, pulsar, guest);
         guest_compare_transactions(&r, pulsar, guest, unused);
-        assert_int_equal(verdict_of(&r, "findings"), cases[i / 2].works ? AGREES : unused ? LISTED : BLOCKS);
+        assert_int_equal(agreement_of(&r, "findings"), cases[i / 2].works ? AGREES : unused ? LISTED : BLOCKS);
         guest_report_fini(&r);
     }
     json_auto_t *on = settings_new(TRANSACTIONS "true"), *off = settings_new(TRANSACTIONS "false");
@@ -310,7 +310,7 @@ static void test_the_registry_must_show_one_known_manager(void **state)
     static const struct {
         size_t from, count;
         enum ox_pulsar_manager manager;
-        enum verdict verdict;
+        enum agreement agreement;
         const char *said;
     } cases[] = {
         {0, 0, OX_PULSAR_MANAGER_UNKNOWN, BLOCKS, "no Pulsar broker"},
@@ -323,7 +323,7 @@ static void test_the_registry_must_show_one_known_manager(void **state)
         struct guest_report r;
         guest_report_init(&r);
         assert_int_equal(guest_judge_registry(&r, brokers + cases[i].from, cases[i].count), cases[i].manager);
-        assert_int_equal(verdict_of(&r, "findings"), cases[i].verdict);
+        assert_int_equal(agreement_of(&r, "findings"), cases[i].agreement);
         assert_non_null(strstr(ox_json_text_or(first(&r, "findings"), "reason", ""), cases[i].said));
         assert_int_equal(!ox_json_text(r.json, "loadManager"), cases[i].manager == OX_PULSAR_MANAGER_UNKNOWN);
         guest_report_fini(&r);
@@ -335,7 +335,7 @@ static void test_only_versions_from_3_to_4_can_be_allowed(void **state)
     (void)state;
     static const struct {
         const char *version;
-        enum verdict verdicts[2]; // without and with --allow-untested-version
+        enum agreement agreements[2]; // without and with --allow-untested-version
     } cases[] = {
         {"3.0.12", {AGREES, AGREES}}, {"4.0.7.1-vendor", {AGREES, AGREES}},
         {"4.1.3", {BLOCKS, LISTED}},  {"4.20.0", {BLOCKS, LISTED}},
@@ -346,7 +346,7 @@ static void test_only_versions_from_3_to_4_can_be_allowed(void **state)
         struct guest_report r;
         guest_report_init(&r);
         guest_judge_version(&r, &(struct ox_pulsar_broker){.info.id = "p:1", .version = cases[i / 2].version}, i % 2);
-        assert_int_equal(verdict_of(&r, "findings"), cases[i / 2].verdicts[i % 2]);
+        assert_int_equal(agreement_of(&r, "findings"), cases[i / 2].agreements[i % 2]);
         guest_report_fini(&r);
     }
 }
@@ -359,10 +359,10 @@ static void test_settings_that_a_release_adds_or_lacks(void **state)
     guest_report_init(&r);
     guest_judge_unknown_settings(&r, (struct guest_side){"p:1", settings});
     guest_judge_unknown_settings(&r, (struct guest_side){"p:2", settings});
-    assert_int_equal(verdict_of(&r, "findings"), LISTED);
+    assert_int_equal(agreement_of(&r, "findings"), LISTED);
     assert_true(ox_ends_with(ox_json_text(first(&r, "findings"), "reason"), ": newKey"));
     compare(&r, "", "topicCompactionRetainNullKey=false");
-    assert_int_equal(verdict_of(&r, "settings"), BLOCKS);
+    assert_int_equal(agreement_of(&r, "settings"), BLOCKS);
     guest_report_fini(&r);
 }
 
@@ -371,7 +371,7 @@ static void test_a_proxy_must_allow_the_guest(void **state)
     (void)state;
     static const struct {
         const char *proxy, *url;
-        enum verdict verdict;
+        enum agreement agreement;
     } cases[] = {
         {NULL, "pulsar://g:6650", AGREES},
         {NULL, "pulsar://g:7000", AGREES},
@@ -400,8 +400,8 @@ static void test_a_proxy_must_allow_the_guest(void **state)
             guest_judge_proxy(&r, proxy, &guest);
         else
             guest_judge_possible_proxy(&r, &(struct ox_pulsar_broker){.info.service_url = "pulsar://p:7000"}, 1, &guest);
-        if (verdict_of(&r, "findings") != cases[i].verdict)
-            fail_msg("case %zu: verdict %d", i, verdict_of(&r, "findings"));
+        if (agreement_of(&r, "findings") != cases[i].agreement)
+            fail_msg("case %zu: agreement %d", i, agreement_of(&r, "findings"));
         guest_report_fini(&r);
     }
 }
@@ -416,9 +416,9 @@ static void test_a_guest_must_check_the_audience_that_its_token_names(void **sta
     guest_compare_audience(&r, with_audience, (struct guest_side){"g:1", checks});
     guest_compare_audience(&r, "e30.e30.x", (struct guest_side){"g:1", ignores});
     guest_compare_audience(&r, "", (struct guest_side){"g:1", ignores});
-    assert_int_equal(verdict_of(&r, "findings"), AGREES);
+    assert_int_equal(agreement_of(&r, "findings"), AGREES);
     guest_compare_audience(&r, with_audience, (struct guest_side){"g:1", ignores});
-    assert_int_equal(verdict_of(&r, "findings"), BLOCKS);
+    assert_int_equal(agreement_of(&r, "findings"), BLOCKS);
     guest_report_fini(&r);
 }
 
@@ -427,7 +427,7 @@ static void test_openid_is_compared_with_what_the_operator_gives(void **state)
     (void)state;
     static const struct {
         const char *given, *guest;
-        enum verdict verdict;
+        enum agreement agreement;
     } cases[] = {
         {NULL, "openIDAllowedAudiences=a", LISTED},
         {"openIDAllowedAudiences=a, b|openIDRoleClaim=", "openIDAllowedAudiences=b,a|openIDRoleClaim=sub", AGREES},
@@ -447,7 +447,7 @@ static void test_openid_is_compared_with_what_the_operator_gives(void **state)
         guest_judge_pulsar(&r, pulsar);
         guest_compare_transactions(&r, pulsar, pulsar, false);
         guest_compare(&r, pulsar, (struct guest_side){"g:1", ours});
-        assert_int_equal(verdict_of(&r, "findings"), cases[i].verdict);
+        assert_int_equal(agreement_of(&r, "findings"), cases[i].agreement);
         guest_report_fini(&r);
     }
 }
@@ -473,7 +473,7 @@ static void test_the_digest_covers_what_can_block_and_no_address(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_each_difference_has_its_verdict_and_a_line_that_ends_it),
+        cmocka_unit_test(test_each_difference_has_its_agreement_and_a_line_that_ends_it),
         cmocka_unit_test(test_values_that_depend_on_other_settings),
         cmocka_unit_test(test_a_value_that_cannot_be_copied_blocks_without_a_line),
         cmocka_unit_test(test_an_answer_that_is_no_configuration_is_rejected),

@@ -7,7 +7,7 @@
 #define TURN_PROBES 64U // partitions of one probe between two pauses; a loaded partition needs no I/O
 #define PROBES 16       // partitions that are loaded or searched at once
 
-struct survey {
+struct collector {
     struct ox_kafka *server;
     struct admin_bounds *bounds;
     void *next_topic; // an iterator over bounds->topics
@@ -16,7 +16,7 @@ struct survey {
     struct ox_peer_call peers;
     struct probe {
         struct ox_seq seq;
-        struct survey *survey;
+        struct collector *collector;
         unsigned count;
         struct ox_kafka_target target;
         struct ox_partition_search search;
@@ -40,13 +40,13 @@ void admin_bounds_want(struct admin_bounds *b, const json_t *rows)
         json_object_set(b->topics, ox_json_text(row, "topic"), json_true());
 }
 
-static void survey_release(struct survey *survey)
+static void collector_release(struct collector *collector)
 {
-    if (--survey->running)
+    if (--collector->running)
         return;
-    ox_op_finish(&survey->bounds->op, OX_OK);
-    ox_kafka_release(survey->server);
-    ox_free(survey);
+    ox_op_finish(&collector->bounds->op, OX_OK);
+    ox_kafka_release(collector->server);
+    ox_free(collector);
 }
 
 static ox_step probe_next(struct ox_seq *s);
@@ -60,7 +60,7 @@ static ox_step probe_record(struct ox_seq *s)
         char *key = ox_asprintf("%s:%d", probe->target.name, probe->target.index);
         json_int_t at_time = probe->search.offset < 0 ? p->high : probe->search.offset;
         json_int_t expiring = ox_partition_expiring_end(p), records_end = ox_partition_records_end(p);
-        json_object_set_new(probe->survey->bounds->found, key,
+        json_object_set_new(probe->collector->bounds->found, key,
                             json_pack("[IIIII]", (json_int_t)p->start, (json_int_t)p->high, at_time, expiring, records_end));
     }
     ox_kafka_target_release(&probe->target);
@@ -70,7 +70,7 @@ static ox_step probe_record(struct ox_seq *s)
 static ox_step probe_search(struct ox_seq *s)
 {
     struct probe *probe = CONTAINER_OF(s, struct probe, seq);
-    probe->search = (struct ox_partition_search){.timestamp = probe->survey->bounds->timestamp, .offset = -1};
+    probe->search = (struct ox_partition_search){.timestamp = probe->collector->bounds->timestamp, .offset = -1};
     if (!probe->target.partition || probe->search.timestamp < 0)
         return OX_GOTO(s, probe_record);
     probe->search.limit = probe->target.partition->high;
@@ -87,17 +87,17 @@ static void probe_opened(struct ox_kafka_target *target)
 static ox_step probe_next(struct ox_seq *s)
 {
     struct probe *probe = CONTAINER_OF(s, struct probe, seq);
-    struct survey *survey = probe->survey;
-    while (survey->next_topic && survey->server->serving) {
-        const char *name = json_object_iter_key(survey->next_topic);
-        if (ox_kafka_topic_has(ox_kafka_topic_find(survey->server, name), survey->next_index)) {
-            probe->target = (struct ox_kafka_target){survey->server, name, .index = survey->next_index++,
-                                                     .looks = !survey->bounds->uses, .ready = probe_opened};
+    struct collector *collector = probe->collector;
+    while (collector->next_topic && collector->server->serving) {
+        const char *name = json_object_iter_key(collector->next_topic);
+        if (ox_kafka_topic_has(ox_kafka_topic_find(collector->server, name), collector->next_index)) {
+            probe->target = (struct ox_kafka_target){collector->server, name, .index = collector->next_index++,
+                                                     .looks = !collector->bounds->uses, .ready = probe_opened};
             ox_kafka_target_open(&probe->target);
             return OX_WAIT(s, probe_search);
         }
-        survey->next_topic = json_object_iter_next(survey->bounds->topics, survey->next_topic);
-        survey->next_index = 0;
+        collector->next_topic = json_object_iter_next(collector->bounds->topics, collector->next_topic);
+        collector->next_index = 0;
     }
     return OX_FINISH(s, OX_OK);
 }
@@ -105,16 +105,16 @@ static ox_step probe_next(struct ox_seq *s)
 static void probe_done(struct ox_seq *s, enum ox_err err)
 {
     (void)err;
-    survey_release(CONTAINER_OF(s, struct probe, seq)->survey);
+    collector_release(CONTAINER_OF(s, struct probe, seq)->collector);
 }
 
-static void survey_peers_answered(struct ox_op *op)
+static void collector_peers_answered(struct ox_op *op)
 {
-    struct survey *survey = CONTAINER_OF(op, struct survey, peers.op);
-    OX_JSON_EACH(survey->peers.result, found)
-        json_object_update(survey->bounds->found, found);
-    json_decref(survey->peers.result);
-    survey_release(survey);
+    struct collector *collector = CONTAINER_OF(op, struct collector, peers.op);
+    OX_JSON_EACH(collector->peers.result, found)
+        json_object_update(collector->bounds->found, found);
+    json_decref(collector->peers.result);
+    collector_release(collector);
 }
 
 void admin_bounds_start(struct ox_kafka *k, struct admin_bounds *b)
@@ -124,19 +124,19 @@ void admin_bounds_start(struct ox_kafka *k, struct admin_bounds *b)
         return;
     }
     ox_op_begin(&b->op);
-    struct survey *survey = ox_malloc_raw(sizeof *survey);
-    *survey = (struct survey){.server = k, .bounds = b, .next_topic = json_object_iter(b->topics), .running = PROBES};
+    struct collector *collector = ox_malloc_raw(sizeof *collector);
+    *collector = (struct collector){.server = k, .bounds = b, .next_topic = json_object_iter(b->topics), .running = PROBES};
     ox_kafka_hold(k);
     for (size_t i = 0; i < PROBES; i++) {
-        survey->probes[i].survey = survey;
-        ox_seq_start(&survey->probes[i].seq, k->shard->loop, "admin.bounds", probe_next, probe_done);
+        collector->probes[i].collector = collector;
+        ox_seq_start(&collector->probes[i].seq, k->shard->loop, "admin.bounds", probe_next, probe_done);
     }
     if (b->only_here)
         return;
-    survey->running++;
-    ox_op_init(&survey->peers.op, k->shard->loop, survey_peers_answered, "admin.bounds.peers");
+    collector->running++;
+    ox_op_init(&collector->peers.op, k->shard->loop, collector_peers_answered, "admin.bounds.peers");
     ox_peer_call_all(
-        k->shard, &survey->peers, "kafka-offsets",
+        k->shard, &collector->peers, "kafka-offsets",
         json_pack("{s:O, s:I, s:b}", "topics", b->topics, "timestamp", (json_int_t)b->timestamp, "looks", !b->uses));
 }
 

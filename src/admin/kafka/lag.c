@@ -72,7 +72,7 @@ static void lag_bounded(struct ox_op *op)
     lag_finish_part(CONTAINER_OF(op, struct admin_lag, bounds.op));
 }
 
-static void lag_surveyed(struct ox_op *op)
+static void lag_shares_read(struct ox_op *op)
 {
     lag_finish_part(CONTAINER_OF(op, struct admin_lag, shares.op));
 }
@@ -90,7 +90,7 @@ static void lag_reported(struct ox_op *op)
     }
     if (has_shares) {
         lag->running++;
-        ox_op_init(&lag->shares.op, op->loop, lag_surveyed, "admin.lag.shares");
+        ox_op_init(&lag->shares.op, op->loop, lag_shares_read, "admin.lag.shares");
         ox_kafka_groups_report(lag->admin->kafka, &lag->shares);
     }
     ox_op_init(&lag->bounds.op, op->loop, lag_bounded, "admin.lag.bounds");

@@ -70,7 +70,7 @@ struct removal {
     struct ox_seq seq;
 };
 
-static ox_step removal_surveyed(struct ox_seq *s);
+static ox_step removal_scanned(struct ox_seq *s);
 
 static struct removal *removal_of(struct ox_seq *s)
 {
@@ -82,13 +82,13 @@ static bool request_omits_local(const struct admin_request *r)
     return r->json && ox_json_index(r->json, r->admin->shard->config.cluster) < 0;
 }
 
-static ox_step removal_survey(struct ox_seq *s)
+static ox_step removal_scan(struct ox_seq *s)
 {
     struct removal *v = removal_of(s);
     v->scope = v->get.scope;
     ox_seq_bind(s, &v->backlog.op, "clusters.backlog");
-    ox_unreplicated_survey(v->shard, &v->backlog, v->ns, v->topic);
-    return v->next ? OX_WAIT(s, ox_seq_end) : OX_THEN(s, removal_surveyed);
+    ox_unreplicated_scan(v->shard, &v->backlog, v->ns, v->topic);
+    return v->next ? OX_WAIT(s, ox_seq_end) : OX_THEN(s, removal_scanned);
 }
 
 static ox_step removal_read_policies(struct ox_seq *s)
@@ -96,7 +96,7 @@ static ox_step removal_read_policies(struct ox_seq *s)
     struct removal *v = removal_of(s);
     ox_seq_bind(s, &v->get.op, "clusters.policies");
     scope_get(v->shard, &v->get, v->ns);
-    return OX_THEN(s, removal_survey);
+    return OX_THEN(s, removal_scan);
 }
 
 static struct removal *removal_start(struct admin_request *r, void (*done)(struct ox_seq *s, enum ox_err err))
@@ -231,7 +231,7 @@ static ox_step removal_delete_next(struct ox_seq *s)
     return OX_WAIT(s, removal_deleted);
 }
 
-static ox_step removal_surveyed(struct ox_seq *s)
+static ox_step removal_scanned(struct ox_seq *s)
 {
     struct removal *v = removal_of(s);
     return request_omits_local(v->request) ? removal_list(v, true) : OX_FINISH(s, OX_OK);

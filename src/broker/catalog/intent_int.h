@@ -93,7 +93,7 @@ struct intent_facts {
     const char *restored; // as in the record, but now
     bool is_guest;
 };
-struct intent_verdict {
+struct intent_decision {
     enum intent_action {
         INTENT_KEEP,
         INTENT_REMOVE,
@@ -104,6 +104,6 @@ struct intent_verdict {
     const char *problem; // static
 };
 // Decides what becomes of an intent that no broker is working on.
-struct intent_verdict intent_judge(const struct intent_record *record, const struct intent_facts *facts);
+struct intent_decision intent_judge(const struct intent_record *record, const struct intent_facts *facts);
 
 #endif

@@ -18,39 +18,40 @@
 
 // ---- the decision
 
-static struct intent_verdict verdict_report(const char *problem)
+static struct intent_decision decision_report(const char *problem)
 {
-    return (struct intent_verdict){INTENT_REPORT, problem};
+    return (struct intent_decision){INTENT_REPORT, problem};
 }
 
-// A backup of both the metadata and the storage needs no restore, so only the age of a deletion gives it away.
+// A broker can start on a backup of both the metadata and the storage without a restore, and cannot notice it. A deletion
+// that was under way at the time of the backup would then be finished unasked, so an old one is only reported.
 static bool is_old(const struct intent_record *r, uint64_t now_ms)
 {
     return now_ms > r->began_ms + DELETION_AGE_MAX_MS || r->began_ms > now_ms + DELETION_AGE_MAX_MS;
 }
 
-static struct intent_verdict deletion_judge(const struct intent_record *r, const struct intent_facts *f)
+static struct intent_decision deletion_judge(const struct intent_record *r, const struct intent_facts *f)
 {
     if (!f->is_marked)
-        return (struct intent_verdict){INTENT_REMOVE, NULL};
+        return (struct intent_decision){INTENT_REMOVE, NULL};
     if (r->problem)
-        return (struct intent_verdict){INTENT_KEEP, NULL};
+        return (struct intent_decision){INTENT_KEEP, NULL};
     if (strcmp(r->deletion.restored, f->restored) != 0)
-        return verdict_report("the metadata has been restored since it began");
+        return decision_report("the metadata has been restored since it began");
     if (r->deletion.decided && is_old(r, f->now_ms))
-        return verdict_report("it was not finished within an hour");
+        return decision_report("it was not finished within an hour");
     if (f->is_guest)
-        return verdict_report("the brokers are guests of a Pulsar cluster");
-    return (struct intent_verdict){r->deletion.decided ? INTENT_FINISH : INTENT_UNDO, NULL};
+        return decision_report("the brokers are guests of a Pulsar cluster");
+    return (struct intent_decision){r->deletion.decided ? INTENT_FINISH : INTENT_UNDO, NULL};
 }
 
-struct intent_verdict intent_judge(const struct intent_record *r, const struct intent_facts *f)
+struct intent_decision intent_judge(const struct intent_record *r, const struct intent_facts *f)
 {
     if (r->deletion.topic)
         return deletion_judge(r, f);
     if (!r->problem)
-        return verdict_report("it failed or lost its broker");
-    return (struct intent_verdict){f->now_ms > r->began_ms + REPORT_AGE_MAX_MS ? INTENT_REMOVE : INTENT_KEEP, NULL};
+        return decision_report("it failed or lost its broker");
+    return (struct intent_decision){f->now_ms > r->began_ms + REPORT_AGE_MAX_MS ? INTENT_REMOVE : INTENT_KEEP, NULL};
 }
 
 // ---- one intent after another
@@ -137,12 +138,12 @@ static ox_step review_act(struct review *v, struct intent_facts facts, uint32_t 
     const struct ox_shard *sh = v->all->shard;
     facts.now_ms = ox_wall_ms(sh->loop);
     facts.is_guest = sh->owners.guest;
-    struct intent_verdict verdict = intent_judge(&v->intent->record, &facts);
+    struct intent_decision decision = intent_judge(&v->intent->record, &facts);
     v->seq.err = OX_OK;
-    switch (verdict.action) {
+    switch (decision.action) {
     case INTENT_KEEP: return OX_GOTO(&v->seq, review_acted);
     case INTENT_REMOVE: review_remove(v); break;
-    case INTENT_REPORT: review_report(v, verdict.problem); break;
+    case INTENT_REPORT: review_report(v, decision.problem); break;
     case INTENT_UNDO: review_undo(v, partitions); break;
     case INTENT_FINISH: review_finish(v); break;
     }

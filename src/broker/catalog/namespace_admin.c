@@ -348,7 +348,7 @@ static ox_step delete_survey(struct ox_seq *s)
     if (!o->force || o->accept_loss)
         return OX_GOTO(s, delete_surveyed);
     ox_seq_bind(s, &o->backlog.op, "namespace.backlog");
-    ox_unreplicated_survey(o->shard, &o->backlog, o->ns, NULL);
+    ox_unreplicated_scan(o->shard, &o->backlog, o->ns, NULL);
     return OX_THEN(s, delete_surveyed);
 }
 

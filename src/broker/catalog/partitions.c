@@ -7,7 +7,7 @@
 #include "base/mem.h"
 #include "broker/catalog/coordinators.h"
 #include "broker/catalog/intent_int.h"
-#include "broker/catalog/partition_census.h"
+#include "broker/catalog/partition_count.h"
 #include "broker/catalog/partition_seed.h"
 #include "broker/core/grants.h"
 #include "broker/core/guard.h"
@@ -567,7 +567,7 @@ static ox_step delete_refuse(struct ox_partitions_delete *p)
 static ox_step delete_node_gone(struct ox_seq *s)
 {
     if (!s->err)
-        census_subtract(delete_of(s)->shard, delete_of(s)->count);
+        partition_count_subtract(delete_of(s)->shard, delete_of(s)->count);
     return OX_FINISH(s, s->err == OX_E_NOT_FOUND ? OX_OK : s->err);
 }
 
@@ -864,7 +864,7 @@ static ox_step delete_survey(struct ox_partitions_delete *p)
     if (p->accept_loss || p->marked || p->only_empty || p->with_namespace)
         return delete_check(p);
     ox_seq_bind(&p->seq, &p->backlog.op, "partitions.backlog");
-    ox_unreplicated_survey(p->shard, &p->backlog, p->name.ns, &p->name);
+    ox_unreplicated_scan(p->shard, &p->backlog, p->name.ns, &p->name);
     return OX_THEN(&p->seq, delete_surveyed);
 }
 

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/sets/search.h"
-#include "broker/catalog/partition_census.h"
+#include "broker/catalog/partition_count.h"
 #include "broker/core/lifecycle_int.h"
 #include "broker/model/internal_topic.h"
 
@@ -36,7 +36,7 @@ const char *ox_request_partitions_refusal(struct ox_shard *sh, uint64_t partitio
 static ox_step room_reserve(struct ox_seq *s)
 {
     struct ox_topic_room *o = room_of(s);
-    if (!census_reserve(o->shard, o->partitions, o->name.full))
+    if (!partition_count_reserve(o->shard, o->partitions, o->name.full))
         return room_refuse(o, "The cluster would have more partitions than maxPartitionsPerCluster allows. Delete "
                               "topics, or raise that setting.");
     o->reserved = o->partitions;
@@ -49,7 +49,7 @@ static ox_step room_count_cluster(struct ox_seq *s)
     if (!o->partitions)
         return OX_FINISH(s, OX_OK);
     ox_seq_bind(s, &o->census, "partitions.census");
-    census_refresh(o->shard, &o->census);
+    partition_count_refresh(o->shard, &o->census);
     return OX_THEN(s, room_reserve);
 }
 
@@ -138,7 +138,7 @@ void ox_topic_room(struct ox_shard *sh, struct ox_topic_room *o, const struct ox
 void ox_topic_room_release(struct ox_topic_room *room, bool created)
 {
     if (room->reserved)
-        census_settle(room->shard, room->reserved, created);
+        partition_count_settle(room->shard, room->reserved, created);
     room->reserved = 0;
 }
 

@@ -1,4 +1,4 @@
-// unreplicated.c - the survey of replicators' backlogs: first the owner's answer, then the walk over the topics.
+// unreplicated.c - the scan of replicators' backlogs: first the owner's answer, then the walk over the topics.
 #include "broker/catalog/unreplicated.h"
 
 #include <stdio.h>
@@ -14,8 +14,8 @@
 #include "broker/subscription/subscription_admin.h"
 #include "broker/subscription/subscription_int.h"
 
-#define SURVEY_LISTED_MAX 3U // findings in the summary
-#define SURVEY_BATCH 32U     // topics in one loop iteration
+#define SCAN_LISTED_MAX 3U // findings in the summary
+#define SCAN_BATCH 32U     // topics in one loop iteration
 
 // ---- The owner: {"topic", "cursor", "wait", "earlier", "drop"} is answered with {"entries"}
 
@@ -110,7 +110,7 @@ const struct ox_peer_service ox_unreplicated_service = {"unreplicated", answer_s
 
 // ---- The walk
 
-struct survey {
+struct scan {
     struct ox_shard *shard;
     struct ox_unreplicated *result;
     const char *ns;
@@ -127,25 +127,25 @@ struct survey {
     struct ox_seq seq;
 };
 
-static ox_step survey_next_topic(struct ox_seq *s);
-static ox_step survey_next_cursor(struct ox_seq *s);
+static ox_step scan_next_topic(struct ox_seq *s);
+static ox_step scan_next_cursor(struct ox_seq *s);
 
-static struct survey *survey_of(struct ox_seq *s)
+static struct scan *scan_of(struct ox_seq *s)
 {
-    return CONTAINER_OF(s, struct survey, seq);
+    return CONTAINER_OF(s, struct scan, seq);
 }
 
-static const char *survey_cluster(const struct survey *v)
+static const char *scan_cluster(const struct scan *v)
 {
     return v->cursor.data + strlen(OX_REPLICATOR_PREFIX);
 }
 
-static void survey_note(struct survey *v, enum ox_err err, long long entries)
+static void scan_note(struct scan *v, enum ox_err err, long long entries)
 {
     v->result->unknown += err != OX_OK;
-    if (++v->result->found > SURVEY_LISTED_MAX)
+    if (++v->result->found > SCAN_LISTED_MAX)
         return;
-    ox_str_addf(&v->summary, "%s%s to %s ", v->summary.len ? ", " : "", v->topic.full, survey_cluster(v));
+    ox_str_addf(&v->summary, "%s%s to %s ", v->summary.len ? ", " : "", v->topic.full, scan_cluster(v));
     if (!err)
         ox_str_addf(&v->summary, "(%lld %s)", entries, entries == 1 ? "entry" : "entries");
     else if (ox_pulsar_may_serve(v->shard, &v->topic))
@@ -155,19 +155,19 @@ static void survey_note(struct survey *v, enum ox_err err, long long entries)
 }
 
 // A topic that is not found may be marked as deleted. Its deletion then judges it.
-static ox_step survey_answered(struct ox_seq *s)
+static ox_step scan_answered(struct ox_seq *s)
 {
-    struct survey *v = survey_of(s);
+    struct scan *v = scan_of(s);
     json_auto_t *answer = v->owner.result;
     if (s->err == OX_E_SHUTDOWN)
         return OX_FINISH(s, s->err);
     if (s->err ? s->err != OX_E_TOPIC_NOT_FOUND : ox_json_int(answer, "entries") > 0)
-        survey_note(v, s->err, ox_json_int(answer, "entries"));
-    return OX_GOTO(s, survey_next_cursor);
+        scan_note(v, s->err, ox_json_int(answer, "entries"));
+    return OX_GOTO(s, scan_next_cursor);
 }
 
 // After the first finding, no wait can change the verdict.
-static ox_step survey_ask(struct survey *v)
+static ox_step scan_ask(struct scan *v)
 {
     const struct ox_unreplicated *u = v->result;
     bool drop = u->mode == OX_UNREPLICATED_DROP;
@@ -175,12 +175,12 @@ static ox_step survey_ask(struct survey *v)
                              !drop && !u->found, "earlier", u->mode == OX_UNREPLICATED_EARLIER, "drop", drop);
     ox_seq_bind(&v->seq, &v->owner.op, "unreplicated.ask");
     ox_peer_call_service(v->shard, &v->owner, &v->topic, &ox_unreplicated_service, v->shard, args);
-    return OX_WAIT(&v->seq, survey_answered);
+    return OX_WAIT(&v->seq, scan_answered);
 }
 
-static ox_step survey_next_cursor(struct ox_seq *s)
+static ox_step scan_next_cursor(struct ox_seq *s)
 {
-    struct survey *v = survey_of(s);
+    struct scan *v = scan_of(s);
     struct ox_unreplicated *u = v->result;
     while (v->cursors_done < v->cursors.count) {
         const char *node = v->cursors.names[v->cursors_done++];
@@ -189,23 +189,23 @@ static ox_step survey_next_cursor(struct ox_seq *s)
         ox_str_truncate(&v->cursor, 0);
         if (ox_name_decode(&v->cursor, node) != OX_OK)
             return OX_FINISH(s, OX_E_CORRUPT);
-        if (!u->concerns || u->concerns(u, &v->topic, survey_cluster(v)))
-            return survey_ask(v);
+        if (!u->concerns || u->concerns(u, &v->topic, scan_cluster(v)))
+            return scan_ask(v);
     }
-    return v->topics_done % SURVEY_BATCH ? OX_GOTO(s, survey_next_topic) : OX_SLEEP(s, 0, survey_next_topic);
+    return v->topics_done % SCAN_BATCH ? OX_GOTO(s, scan_next_topic) : OX_SLEEP(s, 0, scan_next_topic);
 }
 
-static ox_step survey_cursors_listed(struct ox_seq *s)
+static ox_step scan_cursors_listed(struct ox_seq *s)
 {
     if (s->err)
-        return s->err == OX_E_NOT_FOUND ? OX_GOTO(s, survey_next_topic) : OX_FINISH(s, s->err);
-    survey_of(s)->cursors_done = 0;
-    return OX_GOTO(s, survey_next_cursor);
+        return s->err == OX_E_NOT_FOUND ? OX_GOTO(s, scan_next_topic) : OX_FINISH(s, s->err);
+    scan_of(s)->cursors_done = 0;
+    return OX_GOTO(s, scan_next_cursor);
 }
 
-static ox_step survey_next_topic(struct ox_seq *s)
+static ox_step scan_next_topic(struct ox_seq *s)
 {
-    struct survey *v = survey_of(s);
+    struct scan *v = scan_of(s);
     size_t at = v->topics_done++;
     if (at == (v->base ? OX_MAX(v->partitions.partitions, 1U) : v->list.count))
         return OX_FINISH(s, OX_OK);
@@ -215,25 +215,25 @@ static ox_step survey_next_topic(struct ox_seq *s)
     else if (ox_topic_name_parse(&v->topic, v->base ? v->base->full : v->list.names[at]) != OX_OK)
         return OX_FINISH(s, OX_E_CORRUPT);
     if (v->result->mode == OX_UNREPLICATED_ALL && ox_topic_name_is_internal(&v->topic))
-        return OX_GOTO(s, survey_next_topic);
+        return OX_GOTO(s, scan_next_topic);
     OX_CLEANUP(ox_free_ptr)
     char *path = ox_topic_name_log_path(&v->topic);
     ox_meta_children_fini(&v->cursors);
     ox_seq_bind(s, &v->cursors.op, "unreplicated.cursors");
     ox_meta_children(v->shard->meta, &v->cursors, path);
-    return OX_WAIT(s, survey_cursors_listed);
+    return OX_WAIT(s, scan_cursors_listed);
 }
 
-static ox_step survey_listed(struct ox_seq *s)
+static ox_step scan_listed(struct ox_seq *s)
 {
     if (s->err == OX_E_TOPIC_NOT_FOUND || s->err == OX_E_NAMESPACE_NOT_FOUND)
         return OX_FINISH(s, OX_OK);
-    return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, survey_next_topic);
+    return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, scan_next_topic);
 }
 
-static ox_step survey_list(struct ox_seq *s)
+static ox_step scan_list(struct ox_seq *s)
 {
-    struct survey *v = survey_of(s);
+    struct scan *v = scan_of(s);
     if (v->base && v->base->domain != OX_DOMAIN_PERSISTENT)
         return OX_FINISH(s, OX_OK);
     if (v->base) {
@@ -244,15 +244,15 @@ static ox_step survey_list(struct ox_seq *s)
         ox_seq_bind(s, &v->list.op, "unreplicated.topics");
         ox_topics_list(v->shard, &v->list, v->ns);
     }
-    return OX_WAIT(s, survey_listed);
+    return OX_WAIT(s, scan_listed);
 }
 
-static void survey_done(struct ox_seq *s)
+static void scan_done(struct ox_seq *s)
 {
-    struct survey *v = survey_of(s);
+    struct scan *v = scan_of(s);
     struct ox_unreplicated *u = v->result;
-    if (u->found > SURVEY_LISTED_MAX)
-        ox_str_addf(&v->summary, " and %zu more", u->found - SURVEY_LISTED_MAX);
+    if (u->found > SCAN_LISTED_MAX)
+        ox_str_addf(&v->summary, " and %zu more", u->found - SCAN_LISTED_MAX);
     snprintf(u->summary, sizeof u->summary, "%s", ox_str_get(&v->summary));
     ox_str_fini(&v->summary);
     ox_str_fini(&v->cursor);
@@ -262,10 +262,10 @@ static void survey_done(struct ox_seq *s)
     ox_free(v);
 }
 
-void ox_unreplicated_survey(struct ox_shard *sh, struct ox_unreplicated *u, const char *ns, const struct ox_topic_name *topic)
+void ox_unreplicated_scan(struct ox_shard *sh, struct ox_unreplicated *u, const char *ns, const struct ox_topic_name *topic)
 {
-    struct survey *v = ox_malloc(sizeof *v);
-    *v = (struct survey){.shard = sh, .result = u, .ns = ns, .base = topic};
+    struct scan *v = ox_malloc(sizeof *v);
+    *v = (struct scan){.shard = sh, .result = u, .ns = ns, .base = topic};
     u->found = u->unknown = 0;
-    ox_seq_start_op(&v->seq, sh->loop, &u->op, "unreplicated.survey", survey_list, survey_done);
+    ox_seq_start_op(&v->seq, sh->loop, &u->op, "unreplicated.scan", scan_list, scan_done);
 }

@@ -1,6 +1,6 @@
 // unreplicated.h - finds the messages that geo-replication has not delivered yet, before a step that would lose them.
 //
-// The survey lists the stored cursors of each topic. For each cursor of a replicator it asks the topic's owner, which
+// The scan lists the stored cursors of each topic. For each cursor of a replicator it asks the topic's owner, which
 // loads the topic and gives the replicator a few seconds to catch up. A later publish is not in the result. It is safe
 // all the same: a deletion checks again as it closes the topic, and a replicator drains when its cluster is removed.
 #ifndef BROKER_CATALOG_UNREPLICATED_H
@@ -24,8 +24,8 @@ struct ox_unreplicated {
     size_t unknown;    // result: the latter alone
     char summary[600]; // result: the first few of them, with their topics and backlogs
 };
-// Surveys a topic with all its partitions or, if `topic` is NULL, the namespace `ns`. Both are borrowed until the end.
-void ox_unreplicated_survey(struct ox_shard *sh, struct ox_unreplicated *u, const char *ns, const struct ox_topic_name *topic);
+// Scans a topic with all its partitions or, if `topic` is NULL, the namespace `ns`. Both are borrowed until the end.
+void ox_unreplicated_scan(struct ox_shard *sh, struct ox_unreplicated *u, const char *ns, const struct ox_topic_name *topic);
 
 // The owner's side, whose context is the shard. With only the argument "topic", it just loads that topic.
 extern const struct ox_peer_service ox_unreplicated_service;

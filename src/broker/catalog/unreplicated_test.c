@@ -1,4 +1,4 @@
-// unreplicated_test.c - deletions and the survey, with a replicator's cursor that the tests move themselves.
+// unreplicated_test.c - deletions and the scan, with a replicator's cursor that the tests move themselves.
 #include "broker/catalog/unreplicated.h"
 
 #include "broker/fixture.h"
@@ -46,10 +46,10 @@ static enum ox_err world_delete(struct world *w, bool accept_loss)
     return rig_wait(&w->rig, &deletion.op);
 }
 
-static void survey_start(struct world *w, struct ox_unreplicated *u)
+static void scan_start(struct world *w, struct ox_unreplicated *u)
 {
     rig_op(&w->rig, &u->op);
-    ox_unreplicated_survey(&w->rig.shard, u, w->name.ns, NULL);
+    ox_unreplicated_scan(&w->rig.shard, u, w->name.ns, NULL);
 }
 
 static void test_a_publish_in_flight_prevents_the_deletion(void **state)
@@ -63,14 +63,14 @@ static void test_a_publish_in_flight_prevents_the_deletion(void **state)
     assert_int_equal(world_delete(w, false), OX_OK);
 }
 
-static void test_the_survey_reads_unloaded_topics(void **state)
+static void test_the_scan_reads_unloaded_topics(void **state)
 {
     struct world *w = *state;
     struct ox_unreplicated u = {0};
     rig_send(&w->producer, 0, "m");
     rig_settle(&w->rig);
     rig_restart(&w->rig);
-    survey_start(w, &u);
+    scan_start(w, &u);
     assert_int_equal(rig_wait(&w->rig, &u.op), OX_OK);
     assert_string_equal(u.summary, "persistent://public/default/t to far:1 (1 entry)");
 }
@@ -81,7 +81,7 @@ static void test_steady_traffic_prevents_no_removal_of_a_cluster(void **state)
     struct ox_unreplicated u = {.mode = OX_UNREPLICATED_EARLIER};
     rig_send(&w->producer, 0, "earlier");
     rig_settle(&w->rig);
-    survey_start(w, &u);
+    scan_start(w, &u);
     rig_settle(&w->rig);
     rig_send(&w->producer, 1, "later");
     rig_settle(&w->rig);
@@ -105,7 +105,7 @@ static void test_an_unreadable_topic_counts_as_unreplicated(void **state)
     rig_settle(&w->rig);
     rig_crash(&w->rig);
     w->rig.on_place = storage_is_down;
-    survey_start(w, &u);
+    scan_start(w, &u);
     assert_int_equal(rig_wait(&w->rig, &u.op), OX_OK);
     assert_int_equal(u.unknown, 1);
     assert_int_equal(world_delete(w, false), OX_E_NOT_EMPTY);
@@ -118,7 +118,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_a_publish_in_flight_prevents_the_deletion),
-        TEST(test_the_survey_reads_unloaded_topics),
+        TEST(test_the_scan_reads_unloaded_topics),
         TEST(test_steady_traffic_prevents_no_removal_of_a_cluster),
         TEST(test_an_unreadable_topic_counts_as_unreplicated),
     };

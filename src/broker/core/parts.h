@@ -83,11 +83,11 @@ struct shard_producer_part {
 
 // ---- catalog/
 
-struct shard_census_part {
-    uint64_t partitions;      // of the cluster: the last count, and this broker's changes since then
-    uint64_t reserved;        // partitions that this broker is creating
-    uint64_t fresh_until_ns;  // when they have to be counted again
-    struct census_walk *walk; // NULL unless they are being counted
+struct shard_count_part {
+    uint64_t partitions;     // of the cluster: the last count, and this broker's changes since then
+    uint64_t reserved;       // partitions that this broker is creating
+    uint64_t fresh_until_ns; // when they have to be counted again
+    struct count_walk *walk; // NULL unless they are being counted
 };
 
 // The last listing of a namespace for its topic limit.

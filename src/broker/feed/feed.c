@@ -114,7 +114,7 @@ void ox_feed_read(struct ox_feed *feed, struct ox_cursor_read *read)
     ox_cursor_read(c, read);
 }
 
-enum ox_feed_verdict ox_feed_judge(const struct ox_feed *feed, const struct ox_entry *entry, struct ox_entry_view *view)
+enum ox_feed_visibility ox_feed_judge(const struct ox_feed *feed, const struct ox_entry *entry, struct ox_entry_view *view)
 {
     const struct ox_subscription *s = feed->dispatcher.subscription;
     if (ox_cursor_is_deleted(s->cursor, entry->pos))

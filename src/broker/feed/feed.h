@@ -37,13 +37,13 @@ void ox_feed_read(struct ox_feed *feed, struct ox_cursor_read *read);
 // True while the next read starts in the compacted ledger.
 bool ox_feed_reads_compacted(const struct ox_feed *feed);
 
-enum ox_feed_verdict {
+enum ox_feed_visibility {
     OX_FEED_VISIBLE, // a message, or a marker of replicated subscriptions
     OX_FEED_HIDDEN,  // aborted, acknowledged, or a marker of another kind
     OX_FEED_MALFORMED,
 };
 // Parses an entry into *view, and decides whether it is one to pass on.
-enum ox_feed_verdict ox_feed_judge(const struct ox_feed *feed, const struct ox_entry *entry, struct ox_entry_view *view);
+enum ox_feed_visibility ox_feed_judge(const struct ox_feed *feed, const struct ox_entry *entry, struct ox_entry_view *view);
 // The wall time before which entries have outlived the topic's TTL, or 0 if none may expire now.
 uint64_t ox_feed_expiry_ms(const struct ox_feed *feed);
 // Sends OX_FEED_CHANGED to all feeds of a topic.

@@ -139,14 +139,14 @@ static void check_done(struct ox_op *op)
         wait->done(wait);
 }
 
-static enum ox_password_verdict check_await(struct check *check, struct ox_password_wait *wait)
+static enum ox_password_result check_await(struct check *check, struct ox_password_wait *wait)
 {
     wait->list = &check->waits;
     ox_list_push_back(wait->list, &wait->link);
     return OX_PASSWORD_PENDING;
 }
 
-static enum ox_password_verdict check_queue(struct check *give_check, struct ox_password_wait *wait)
+static enum ox_password_result check_queue(struct check *give_check, struct ox_password_wait *wait)
 {
     struct ox_access *a = give_check->owner;
     struct ox_password_checks *all = &a->passwords;
@@ -161,8 +161,8 @@ static enum ox_password_verdict check_queue(struct check *give_check, struct ox_
     return check_await(give_check, wait);
 }
 
-enum ox_password_verdict ox_password_check(struct ox_access *a, const char *user, const char *password,
-                                           struct ox_password_wait *wait)
+enum ox_password_result ox_password_check(struct ox_access *a, const char *user, const char *password,
+                                          struct ox_password_wait *wait)
 {
     struct ox_password_checks *all = &a->passwords;
     OX_ASSERT(!all->close_op);

@@ -23,7 +23,7 @@ struct ox_password_wait {
     struct ox_link link;                         // private
 };
 
-enum ox_password_verdict {
+enum ox_password_result {
     OX_PASSWORD_RIGHT,
     OX_PASSWORD_WRONG,   // also for an unknown user, which takes as long
     OX_PASSWORD_PENDING, // ask again when wait->done is called
@@ -31,9 +31,9 @@ enum ox_password_verdict {
 };
 
 // Checks a password against the user's credentials of both mechanisms. `wait` must be idle.
-enum ox_password_verdict ox_password_check(struct ox_access *a, const char *user, const char *password,
-                                           struct ox_password_wait *wait) OX_CHECKED;
-// True from the verdict PENDING until `done` is called or the wait is stopped.
+enum ox_password_result ox_password_check(struct ox_access *a, const char *user, const char *password,
+                                          struct ox_password_wait *wait) OX_CHECKED;
+// True from the result PENDING until `done` is called or the wait is stopped.
 bool ox_password_wait_pending(const struct ox_password_wait *wait);
 // Ends the wait, if there is one, without calling `done`.
 void ox_password_wait_stop(struct ox_password_wait *wait);

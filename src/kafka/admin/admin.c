@@ -1,4 +1,4 @@
-// admin.c - the table of this folder's handlers, and their verdicts.
+// admin.c - the table of this folder's handlers, and their outcomes.
 #include "kafka/admin/admin.h"
 
 #include "kafka/admin/handlers.h"
@@ -30,29 +30,30 @@ const struct ox_kafka_service ox_kafka_admin_service = {
     .feature_level = KAFKA_RELEASE_LEVEL,
 };
 
-struct verdict kafka_admin_verdict(struct ox_kafka_request *r, const char *topic, enum ox_err err)
+struct item_result kafka_admin_result(struct ox_kafka_request *r, const char *topic, enum ox_err err)
 {
     if (!err)
-        return (struct verdict){OX_KAFKA_NONE, NULL};
+        return (struct item_result){OX_KAFKA_NONE, NULL};
     if (err == OX_E_INVALID_TOPIC_NAME)
-        return (struct verdict){OX_KAFKA_INVALID_TOPIC_EXCEPTION, ox_kafka_name_check_new(topic)};
+        return (struct item_result){OX_KAFKA_INVALID_TOPIC_EXCEPTION, ox_kafka_name_check_new(topic)};
     if (err == OX_E_TOPIC_NOT_FOUND || err == OX_E_TOPIC_FENCED)
-        return (struct verdict){OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION, ox_kafka_printf(r, "Topic '%s' does not exist.", topic)};
+        return (struct item_result){OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION,
+                                    ox_kafka_printf(r, "Topic '%s' does not exist.", topic)};
     if (err == OX_E_EXISTS)
-        return (struct verdict){OX_KAFKA_TOPIC_ALREADY_EXISTS, ox_kafka_printf(r, "Topic '%s' already exists.", topic)};
+        return (struct item_result){OX_KAFKA_TOPIC_ALREADY_EXISTS, ox_kafka_printf(r, "Topic '%s' already exists.", topic)};
     if (err == OX_E_NAMESPACE_NOT_FOUND)
-        return (struct verdict){OX_KAFKA_POLICY_VIOLATION, "Kafka topics need the namespace " OX_KAFKA_NAMESPACE "."};
+        return (struct item_result){OX_KAFKA_POLICY_VIOLATION, "Kafka topics need the namespace " OX_KAFKA_NAMESPACE "."};
     if (err == OX_E_NOT_ALLOWED)
-        return (struct verdict){OX_KAFKA_POLICY_VIOLATION,
-                                "The namespace " OX_KAFKA_NAMESPACE " has reached its topic limit."};
+        return (struct item_result){OX_KAFKA_POLICY_VIOLATION,
+                                    "The namespace " OX_KAFKA_NAMESPACE " has reached its topic limit."};
     bool retriable = ox_err_class(err) == OX_CLASS_RETRY || ox_err_class(err) == OX_CLASS_REFRESH;
-    return (struct verdict){retriable ? OX_KAFKA_REQUEST_TIMED_OUT : OX_KAFKA_UNKNOWN_SERVER_ERROR,
-                            ox_kafka_printf(r, "%s failed for topic '%s': %s.", r->api->name, topic, ox_err_text(err))};
+    return (struct item_result){retriable ? OX_KAFKA_REQUEST_TIMED_OUT : OX_KAFKA_UNKNOWN_SERVER_ERROR,
+                                ox_kafka_printf(r, "%s failed for topic '%s': %s.", r->api->name, topic, ox_err_text(err))};
 }
 
 ox_step kafka_admin_refuse(struct topic_job *job, enum ox_kafka_error code, const char *message)
 {
-    job->refusal = (struct verdict){code, message};
+    job->refusal = (struct item_result){code, message};
     return OX_FINISH(&job->each.seq, OX_E_INVALID);
 }
 
@@ -76,7 +77,7 @@ static ox_step admin_relayed(struct ox_seq *s)
         whole->asked_ns = job->errand.asked_ns;
     if (s->err)
         return admin_read(job, job->serve);
-    job->refusal = (struct verdict){job->errand.error, job->errand.message};
+    job->refusal = (struct item_result){job->errand.error, job->errand.message};
     return OX_FINISH(s, OX_OK);
 }
 
@@ -103,10 +104,10 @@ ox_step kafka_admin_begin(struct topic_job *job, const char *name, bool duplicat
 
 void kafka_admin_end(struct topic_job *job, enum ox_err err, int16_t *ret_code, const char **ret_message)
 {
-    struct verdict verdict = job->refusal.code ? job->refusal : kafka_admin_verdict(job->each.r, job->name, err);
-    *ret_code = verdict.code;
-    *ret_message = verdict.message;
-    job->refusal = (struct verdict){0};
+    struct item_result outcome = job->refusal.code ? job->refusal : kafka_admin_result(job->each.r, job->name, err);
+    *ret_code = outcome.code;
+    *ret_message = outcome.message;
+    job->refusal = (struct item_result){0};
 }
 
 static ox_step admin_refreshed(struct ox_seq *s)

@@ -60,7 +60,7 @@ static bool alteration_suits_mirror(struct alteration *a, const struct ox_kv *be
             "%s follows the source while the topic is mirrored. Change it there, or here after the failover, "
             "or list it in mirror.topic.properties.exclude.",
             c->name);
-        a->job.refusal = (struct verdict){OX_KAFKA_POLICY_VIOLATION, why};
+        a->job.refusal = (struct item_result){OX_KAFKA_POLICY_VIOLATION, why};
         return false;
     }
     return true;
@@ -88,7 +88,7 @@ static bool alteration_suits_policies(struct alteration *a)
         if (!rule || rule->source != OX_RULE_TOPIC_POLICY || !ox_kafka_topic_overrides(topic, name))
             continue;
         if (a->job.policies.op.err) {
-            a->job.refusal = kafka_admin_verdict(a->job.each.r, a->job.name, a->job.policies.op.err);
+            a->job.refusal = kafka_admin_result(a->job.each.r, a->job.name, a->job.policies.op.err);
             return false;
         }
         const char *policy = rule == &rules.batch_bytes ? "max-message-size" : "retention";
@@ -97,7 +97,7 @@ static bool alteration_suits_policies(struct alteration *a)
                             "%s would stay %lld because of the topic's Pulsar policy. Change that policy, "
                             "or first run: oxbowctl topicPolicies remove-%s %s",
                             name, (long long)rule->value, policy, a->job.name);
-        a->job.refusal = (struct verdict){OX_KAFKA_POLICY_VIOLATION, why};
+        a->job.refusal = (struct item_result){OX_KAFKA_POLICY_VIOLATION, why};
         return false;
     }
     return true;
@@ -129,7 +129,7 @@ static bool alteration_edit(struct ox_kafka_topic_configure *configure, struct o
         return false; // storing no configs would still make a Pulsar topic count as used by Kafka clients
     if (valid && ox_kafka_configs_check(configs, &before, ox_kafka_topic_has_cold_storage(k, configure->name), &why))
         return alteration_suits_mirror(a, &before, configs) && alteration_suits_policies(a) && !a->request.validate_only;
-    a->job.refusal = (struct verdict){OX_KAFKA_INVALID_CONFIG, ox_kafka_strdup(a->job.each.r, why.data)};
+    a->job.refusal = (struct item_result){OX_KAFKA_INVALID_CONFIG, ox_kafka_strdup(a->job.each.r, why.data)};
     return false;
 }
 
@@ -171,7 +171,7 @@ static ox_step alteration_read_policies(struct ox_seq *s)
 static ox_step alteration_finish_group(struct ox_seq *s)
 {
     struct alteration *a = ox_kafka_each_state(s);
-    enum ox_kafka_error code = kafka_admin_verdict(a->job.each.r, "", s->err).code;
+    enum ox_kafka_error code = kafka_admin_result(a->job.each.r, "", s->err).code;
     if (s->err == OX_E_INVALID || s->err == OX_E_TOO_BIG)
         code = s->err == OX_E_INVALID ? OX_KAFKA_INVALID_CONFIG : OX_KAFKA_POLICY_VIOLATION;
     return code ? kafka_admin_refuse(&a->job, code, ox_kafka_strdup(a->job.each.r, a->group.why)) : OX_FINISH(s, OX_OK);

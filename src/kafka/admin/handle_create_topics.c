@@ -91,26 +91,28 @@ static const char *creation_check_total(const struct ox_kafka_request *r)
     return ox_request_partitions_refusal(r->server->shard, total);
 }
 
-static struct verdict creation_prepare(struct creation *c)
+static struct item_result creation_prepare(struct creation *c)
 {
     struct ox_kafka_request *r = c->job.each.r;
     const struct oxk_create_topics_request_topic *t = c->topic;
     int32_t count = c->create.partitions = creation_count(r, t);
     if (t->n_assignments && (t->num_partitions != -1 || t->replication_factor != -1))
-        return (struct verdict){OX_KAFKA_INVALID_REQUEST,
-                                "With an assignment, the partition count and the replication factor must be -1."};
+        return (struct item_result){OX_KAFKA_INVALID_REQUEST,
+                                    "With an assignment, the partition count and the replication factor must be -1."};
     if (t->replication_factor < 1 && t->replication_factor != -1)
-        return (struct verdict){OX_KAFKA_INVALID_REPLICATION_FACTOR, "The replication factor must be positive, or -1."};
+        return (struct item_result){OX_KAFKA_INVALID_REPLICATION_FACTOR,
+                                    "The replication factor must be positive, or -1."};
     if (c->create.partitions < 1 || c->create.partitions > (int32_t)OX_PARTITIONS_MAX)
-        return (struct verdict){OX_KAFKA_INVALID_PARTITIONS,
-                                ox_kafka_printf(r, "A topic has from 1 to %u partitions, not %d.", OX_PARTITIONS_MAX, count)};
+        return (struct item_result){
+            OX_KAFKA_INVALID_PARTITIONS,
+            ox_kafka_printf(r, "A topic has from 1 to %u partitions, not %d.", OX_PARTITIONS_MAX, count)};
     const char *wrong = creation_check_assignments(r, t);
     if (wrong)
-        return (struct verdict){OX_KAFKA_INVALID_REPLICA_ASSIGNMENT, wrong};
+        return (struct item_result){OX_KAFKA_INVALID_REPLICA_ASSIGNMENT, wrong};
     int32_t factor = t->n_assignments ? (int32_t)t->assignments->n_broker_ids : t->replication_factor;
     c->create.replication_factor = ox_kafka_factor_or_default(r->server, factor);
     wrong = creation_set_configs(c);
-    return (struct verdict){wrong ? OX_KAFKA_INVALID_CONFIG : OX_KAFKA_NONE, wrong};
+    return (struct item_result){wrong ? OX_KAFKA_INVALID_CONFIG : OX_KAFKA_NONE, wrong};
 }
 
 static ox_step creation_finish(struct ox_seq *s)
@@ -140,7 +142,7 @@ static enum ox_err creation_claim_node(struct ox_meta_update *u)
     const struct oxk_create_topics_request *request = c->job.each.r->body;
     struct ox_buf name = ox_buf_static(c->topic->name, strlen(c->topic->name));
     if ((u->exists && !ox_buf_equal(u->value, name)) || ox_kafka_topic_find_id(c->job.each.r->server, c->create.id)) {
-        c->job.refusal = (struct verdict){OX_KAFKA_TOPIC_ALREADY_EXISTS, "The topic id belongs to another topic."};
+        c->job.refusal = (struct item_result){OX_KAFKA_TOPIC_ALREADY_EXISTS, "The topic id belongs to another topic."};
         return OX_E_INVALID;
     }
     return u->exists || request->validate_only ? OX_OK : ox_meta_update_put(u, ox_buf_copy(name.data, name.len));
@@ -296,16 +298,16 @@ static const char *growth_check_total(const struct ox_kafka_request *r)
     return ox_request_partitions_refusal(r->server->shard, total);
 }
 
-static struct verdict growth_check(struct ox_kafka_request *r, const struct ox_kafka_topic *topic,
-                                   const struct oxk_create_partitions_request_topic *t)
+static struct item_result growth_check(struct ox_kafka_request *r, const struct ox_kafka_topic *topic,
+                                       const struct oxk_create_partitions_request_topic *t)
 {
     if (topic->mirror.read_only)
-        return (struct verdict){OX_KAFKA_POLICY_VIOLATION, OX_MIRRORED_TEXT};
+        return (struct item_result){OX_KAFKA_POLICY_VIOLATION, OX_MIRRORED_TEXT};
     if (!topic->partitioned)
-        return (struct verdict){OX_KAFKA_INVALID_PARTITIONS,
-                                "This is a non-partitioned Pulsar topic, which cannot grow."};
+        return (struct item_result){OX_KAFKA_INVALID_PARTITIONS,
+                                    "This is a non-partitioned Pulsar topic, which cannot grow."};
     if (t->count <= topic->partitions || t->count > (int32_t)OX_PARTITIONS_MAX)
-        return (struct verdict){
+        return (struct item_result){
             OX_KAFKA_INVALID_PARTITIONS,
             ox_kafka_printf(r, "The topic has %d partitions. The new count must be higher and at most %u, not %d.",
                             topic->partitions, OX_PARTITIONS_MAX, t->count)};
@@ -314,7 +316,7 @@ static struct verdict growth_check(struct ox_kafka_request *r, const struct ox_k
         wrong = "The assignment must have one entry for each new partition.";
     for (size_t i = 0; t->assignments && i < t->n_assignments && !wrong; i++)
         wrong = replicas_check(r, t->assignments[i].broker_ids, t->assignments[i].n_broker_ids);
-    return (struct verdict){wrong ? OX_KAFKA_INVALID_REPLICA_ASSIGNMENT : OX_KAFKA_NONE, wrong};
+    return (struct item_result){wrong ? OX_KAFKA_INVALID_REPLICA_ASSIGNMENT : OX_KAFKA_NONE, wrong};
 }
 
 static ox_step growth_finish(struct ox_seq *s)

@@ -37,8 +37,9 @@ static ox_step deletion_report(struct ox_seq *s)
         return OX_FINISH(s, s->err == OX_E_TOPIC_FENCED ? OX_E_BUSY : s->err);
     ox_info(r->server->shard->log, "kafka.topic.deleted", "topic=%s peer=%s", d->job.name, r->peer);
     if (d->partitioned.resumed)
-        d->job.refusal = (struct verdict){d->by_name ? OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION : OX_KAFKA_UNKNOWN_TOPIC_ID,
-                                          "An earlier request has deleted the topic. That deletion is now complete."};
+        d->job.refusal =
+            (struct item_result){d->by_name ? OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION : OX_KAFKA_UNKNOWN_TOPIC_ID,
+                                 "An earlier request has deleted the topic. That deletion is now complete."};
     return OX_GOTO(s, kafka_admin_refresh);
 }
 

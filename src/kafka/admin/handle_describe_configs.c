@@ -153,10 +153,10 @@ static void description_add_broker(struct description *d)
     }
 }
 
-static ox_step description_finish(struct description *d, struct verdict verdict)
+static ox_step description_finish(struct description *d, struct item_result outcome)
 {
-    d->result->error_code = verdict.code;
-    d->result->error_message = verdict.message;
+    d->result->error_code = outcome.code;
+    d->result->error_message = outcome.message;
     return OX_FINISH(&d->job.each.seq, OX_OK);
 }
 
@@ -230,7 +230,7 @@ static ox_step description_of_topic(struct ox_seq *s)
     if (!err)
         description_add_topic(d, topic, topic->rules.managed ? &topic->rules : &d->stored.configs);
     ox_topic_name_fini(&d->name);
-    return description_finish(d, kafka_admin_verdict(d->job.each.r, name, err));
+    return description_finish(d, kafka_admin_result(d->job.each.r, name, err));
 }
 
 // The catalog does not know whether Kafka clients have used a topic.
@@ -266,11 +266,11 @@ static ox_step description_of_broker(struct description *d)
     const char *own = ox_kafka_printf(d->job.each.r, "%d", d->job.each.r->server->shard->owners.kafka_node_id);
     if (*name && strcmp(name, own) != 0)
         return description_finish(
-            d, (struct verdict){OX_KAFKA_INVALID_REQUEST,
-                                ox_kafka_printf(d->job.each.r, "This is broker %s, not '%s'.", own, name)});
+            d, (struct item_result){OX_KAFKA_INVALID_REQUEST,
+                                    ox_kafka_printf(d->job.each.r, "This is broker %s, not '%s'.", own, name)});
     if (*name)
         description_add_broker(d);
-    return description_finish(d, (struct verdict){0});
+    return description_finish(d, (struct item_result){0});
 }
 
 static ox_step description_of_group(struct ox_seq *s)
@@ -279,8 +279,8 @@ static ox_step description_of_group(struct ox_seq *s)
     struct ox_kafka_request *r = d->job.each.r;
     if (s->err)
         return description_finish(
-            d, (struct verdict){kafka_admin_verdict(r, "", s->err).code,
-                                ox_kafka_printf(r, "The configs of groups cannot be read: %s.", ox_err_text(s->err))});
+            d, (struct item_result){kafka_admin_result(r, "", s->err).code,
+                                    ox_kafka_printf(r, "The configs of groups cannot be read: %s.", ox_err_text(s->err))});
     const json_t *own = json_object_get(ox_group_configs_all(r->server), d->resource->resource_name);
     d->result->configs = ox_kafka_alloc(r, OX_GROUP_CONFIGS, sizeof *d->result->configs);
     for (enum ox_group_config i = 0; i < OX_GROUP_CONFIGS; i++) {
@@ -289,7 +289,7 @@ static ox_step description_of_group(struct ox_seq *s)
         config.broker_name = ox_kafka_printf(r, "%s%s", config.type == OX_KAFKA_CONFIG_INT ? "group." : "", config.name);
         description_add(d, &config, (struct config_values){.of_topic = ox_json_text(own, config.name)}, false);
     }
-    return description_finish(d, (struct verdict){0});
+    return description_finish(d, (struct item_result){0});
 }
 
 // One read serves all groups of the request.
@@ -297,7 +297,7 @@ static ox_step description_read_groups(struct description *d)
 {
     struct ox_seq *s = &d->job.each.seq;
     if (!*d->resource->resource_name)
-        return description_finish(d, (struct verdict){OX_KAFKA_INVALID_REQUEST, "The id of the group is empty."});
+        return description_finish(d, (struct item_result){OX_KAFKA_INVALID_REQUEST, "The id of the group is empty."});
     if (d->groups_read.loop && !d->groups_read.err)
         return OX_GOTO(s, description_of_group);
     ox_seq_bind(s, &d->groups_read, "kafka.group.configs");
@@ -316,19 +316,20 @@ static ox_step description_begin(struct ox_seq *s)
     d->result->resource_type = d->resource->resource_type;
     d->result->resource_name = d->resource->resource_name;
     if (r->arena.used > RESPONSE_BYTES_MAX)
-        return description_finish(d, (struct verdict){OX_KAFKA_INVALID_REQUEST, "Describe fewer resources at once."});
+        return description_finish(d,
+                                  (struct item_result){OX_KAFKA_INVALID_REQUEST, "Describe fewer resources at once."});
     enum ox_acl_resource type = d->resource->resource_type == RESOURCE_TOPIC ? OX_ACL_TOPIC : OX_ACL_CLUSTER;
     bool of_group = d->resource->resource_type == RESOURCE_GROUP;
     int16_t refusal = ox_kafka_permit(r, of_group ? OX_ACL_GROUP : type, d->resource->resource_name);
     if (refusal)
-        return description_finish(d, (struct verdict){refusal, NULL});
+        return description_finish(d, (struct item_result){refusal, NULL});
     if (of_group)
         return description_read_groups(d);
     if (d->resource->resource_type == RESOURCE_BROKER)
         return description_of_broker(d);
     if (d->resource->resource_type != RESOURCE_TOPIC)
         return description_finish(
-            d, (struct verdict){OX_KAFKA_INVALID_REQUEST, "Only topics, groups and brokers have configs."});
+            d, (struct item_result){OX_KAFKA_INVALID_REQUEST, "Only topics, groups and brokers have configs."});
     return kafka_admin_read_policies(&d->job, description_read_topic);
 }
 

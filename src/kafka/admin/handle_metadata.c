@@ -30,7 +30,7 @@ struct wanted_list {
 };
 
 // Before the response is built, missing topics are read or created, and unowned partitions are assigned.
-struct survey {
+struct resolution {
     struct topic_job job;
     int32_t partition;
     struct ox_kafka_topic_create create;
@@ -39,132 +39,132 @@ struct survey {
     // Only in r->state.
     struct wanted_list wanted;
     bool may_create, lookup_failed, awaited_move;
-    bool is_skipped;    // the response is being built without the survey
-    bool needs_survey;  // and has met a partition without a leader
-    int32_t count;      // of a new topic's partitions; 0 until the first has shown it
-    uint64_t created;   // partitions of the topics that this request has tried to create
-    uint64_t reachable; // a bit for each node id below 64 that is known to have the client's listener
+    bool is_skipped;       // the response is being built without the resolution
+    bool needs_resolution; // and has met a partition without a leader
+    int32_t count;         // of a new topic's partitions; 0 until the first has shown it
+    uint64_t created;      // partitions of the topics that this request has tried to create
+    uint64_t reachable;    // a bit for each node id below 64 that is known to have the client's listener
 };
 
-static struct wanted *survey_wanted(const struct survey *survey)
+static struct wanted *resolution_wanted(const struct resolution *resolution)
 {
-    const struct survey *whole = survey->job.each.r->state;
-    return &whole->wanted.topics[survey->job.each.at];
+    const struct resolution *whole = resolution->job.each.r->state;
+    return &whole->wanted.topics[resolution->job.each.at];
 }
 
 // A request waits for one move only. During a drain some bundle is always moving, and the client's later requests on
 // this connection would wait for the whole drain.
-static ox_step survey_assign(struct ox_seq *s)
+static ox_step resolution_assign(struct ox_seq *s)
 {
-    struct survey *survey = ox_kafka_each_state(s), *whole = survey->job.each.r->state;
-    struct ox_kafka *k = survey->job.each.r->server;
-    const struct ox_kafka_topic *topic = ox_kafka_topic_find(k, survey->job.name);
-    whole->lookup_failed |= survey->lookup.op.err != OX_OK || k->stopping;
-    ox_owner_lookup_fini(&survey->lookup);
+    struct resolution *resolution = ox_kafka_each_state(s), *whole = resolution->job.each.r->state;
+    struct ox_kafka *k = resolution->job.each.r->server;
+    const struct ox_kafka_topic *topic = ox_kafka_topic_find(k, resolution->job.name);
+    whole->lookup_failed |= resolution->lookup.op.err != OX_OK || k->stopping;
+    ox_owner_lookup_fini(&resolution->lookup);
     if (!topic || whole->lookup_failed || !ox_owners_clustered(&k->shard->owners))
         return OX_FINISH(s, s->err);
-    while (survey->partition < topic->partitions) {
-        uint32_t hash = ox_kafka_partition_hash(topic, survey->partition++);
+    while (resolution->partition < topic->partitions) {
+        uint32_t hash = ox_kafka_partition_hash(topic, resolution->partition++);
         struct ox_owner owner = ox_owner_check_hash(&k->shard->owners, OX_KAFKA_NAMESPACE, hash);
         bool is_arriving = owner.state == OX_OWNER_MOVING && owner.broker.id;
         if (owner.state == OX_OWNER_LOCAL || owner.state == OX_OWNER_REMOTE || (is_arriving && whole->awaited_move))
             continue;
         whole->awaited_move |= is_arriving;
-        ox_seq_bind(s, &survey->lookup.op, "kafka.metadata.owner");
-        ox_owner_lookup_hash(&k->shard->owners, &survey->lookup, OX_KAFKA_NAMESPACE, hash);
-        return OX_WAIT(s, survey_assign);
+        ox_seq_bind(s, &resolution->lookup.op, "kafka.metadata.owner");
+        ox_owner_lookup_hash(&k->shard->owners, &resolution->lookup, OX_KAFKA_NAMESPACE, hash);
+        return OX_WAIT(s, resolution_assign);
     }
     return OX_FINISH(s, OX_OK);
 }
 
-static ox_step survey_created(struct ox_seq *s)
+static ox_step resolution_created(struct ox_seq *s)
 {
-    struct survey *survey = ox_kafka_each_state(s), *whole = survey->job.each.r->state;
+    struct resolution *resolution = ox_kafka_each_state(s), *whole = resolution->job.each.r->state;
     if (!whole->count)
-        whole->created = (uint64_t)(whole->count = survey->create.partitions);
-    return OX_GOTO(s, survey_assign);
+        whole->created = (uint64_t)(whole->count = resolution->create.partitions);
+    return OX_GOTO(s, resolution_assign);
 }
 
 // A topic that the quota refuses is reported as unknown, so the client asks again.
-static bool survey_admit(struct ox_kafka_topic_create *c)
+static bool resolution_admit(struct ox_kafka_topic_create *c)
 {
-    return ox_throttle_automatic_creation(CONTAINER_OF(c, struct survey, create)->job.each.r, (uint32_t)c->partitions);
+    return ox_throttle_automatic_creation(CONTAINER_OF(c, struct resolution, create)->job.each.r, (uint32_t)c->partitions);
 }
 
-static ox_step survey_write(struct ox_seq *s)
+static ox_step resolution_write(struct ox_seq *s)
 {
-    struct survey *survey = ox_kafka_each_state(s), *whole = survey->job.each.r->state;
-    size_t weight = kafka_admin_weight(&survey->job, whole->count);
+    struct resolution *resolution = ox_kafka_each_state(s), *whole = resolution->job.each.r->state;
+    size_t weight = kafka_admin_weight(&resolution->job, whole->count);
     whole->created += (uint64_t)whole->count;
     if (weight)
-        ox_kafka_each_overlap(&survey->job.each, weight);
-    survey->create =
-        (struct ox_kafka_topic_create){.name = survey->job.name, .automatic = true, .inherits = true, .admit = survey_admit};
-    ox_seq_bind(s, &survey->create.op, "kafka.metadata.create");
-    ox_kafka_topic_create(survey->job.each.r->server, &survey->create);
-    return OX_WAIT(s, survey_created);
+        ox_kafka_each_overlap(&resolution->job.each, weight);
+    resolution->create = (struct ox_kafka_topic_create){
+        .name = resolution->job.name, .automatic = true, .inherits = true, .admit = resolution_admit};
+    ox_seq_bind(s, &resolution->create.op, "kafka.metadata.create");
+    ox_kafka_topic_create(resolution->job.each.r->server, &resolution->create);
+    return OX_WAIT(s, resolution_created);
 }
 
 // The first creation runs alone, since the policies are not read for it.
-static ox_step survey_create(struct ox_seq *s)
+static ox_step resolution_create(struct ox_seq *s)
 {
-    struct survey *survey = ox_kafka_each_state(s);
-    struct ox_kafka_request *r = survey->job.each.r;
-    const struct survey *whole = r->state;
-    const char *name = survey->job.name;
+    struct resolution *resolution = ox_kafka_each_state(s);
+    struct ox_kafka_request *r = resolution->job.each.r;
+    const struct resolution *whole = r->state;
+    const char *name = resolution->job.name;
     if (s->err != OX_E_TOPIC_NOT_FOUND || !whole->may_create || ox_kafka_name_is_internal(name))
-        return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, survey_assign);
+        return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, resolution_assign);
     if (!ox_kafka_may_create_implicitly(r, name)) {
-        survey_wanted(survey)->refused = r->server->shard->config.auto_topic_creation;
+        resolution_wanted(resolution)->refused = r->server->shard->config.auto_topic_creation;
         return OX_FINISH(s, s->err);
     }
     // The remaining topics are reported as unknown, so the client asks again.
     if (ox_request_partitions_refusal(r->server->shard, whole->created + (uint64_t)whole->count))
         return OX_FINISH(s, s->err);
-    survey->job.errand = (struct ox_kafka_errand){.r = r, .topic = name};
-    ox_seq_bind(s, &survey->job.errand.op, "kafka.metadata.relay");
-    if (r->server->relay && r->server->relay->administer(&survey->job.errand))
-        return OX_WAIT(s, survey_assign);
-    survey->job.policies.system = true;
-    return whole->count ? kafka_admin_read_policies(&survey->job, survey_write) : OX_GOTO(s, survey_write);
+    resolution->job.errand = (struct ox_kafka_errand){.r = r, .topic = name};
+    ox_seq_bind(s, &resolution->job.errand.op, "kafka.metadata.relay");
+    if (r->server->relay && r->server->relay->administer(&resolution->job.errand))
+        return OX_WAIT(s, resolution_assign);
+    resolution->job.policies.system = true;
+    return whole->count ? kafka_admin_read_policies(&resolution->job, resolution_write) : OX_GOTO(s, resolution_write);
 }
 
-static ox_step survey_find(struct ox_seq *s)
+static ox_step resolution_find(struct ox_seq *s)
 {
-    struct survey *survey = ox_kafka_each_state(s);
-    struct ox_kafka_request *r = survey->job.each.r;
-    const struct survey *whole = r->state;
-    const char *name = survey->job.name = survey_wanted(survey)->name;
-    survey->partition = 0;
+    struct resolution *resolution = ox_kafka_each_state(s);
+    struct ox_kafka_request *r = resolution->job.each.r;
+    const struct resolution *whole = r->state;
+    const char *name = resolution->job.name = resolution_wanted(resolution)->name;
+    resolution->partition = 0;
     if (!name)
         return OX_FINISH(s, OX_E_TOPIC_NOT_FOUND);
     if (whole->wanted.all ? !ox_kafka_permits(r, OX_ACL_TOPIC, name)
                           : ox_kafka_permit(r, OX_ACL_TOPIC, name) != OX_KAFKA_NONE) {
-        survey_wanted(survey)->refused = true;
+        resolution_wanted(resolution)->refused = true;
         return OX_FINISH(s, OX_OK);
     }
     if (ox_kafka_topic_find(r->server, name))
-        return OX_GOTO(s, survey_assign);
+        return OX_GOTO(s, resolution_assign);
     if (ox_owners_may_be_stale(&r->server->shard->owners)) // the read would hold up the connection's Fetch requests
         return OX_FINISH(s, OX_E_DISCONNECTED);
-    ox_seq_bind(s, &survey->job.each.op, "kafka.metadata.read");
-    ox_kafka_topic_read(r->server, &survey->job.each.op, name);
-    return OX_WAIT(s, survey_create);
+    ox_seq_bind(s, &resolution->job.each.op, "kafka.metadata.read");
+    ox_kafka_topic_read(r->server, &resolution->job.each.op, name);
+    return OX_WAIT(s, resolution_create);
 }
 
-static void survey_note(struct ox_kafka_each *each, enum ox_err err)
+static void resolution_note(struct ox_kafka_each *each, enum ox_err err)
 {
-    survey_wanted(CONTAINER_OF(each, struct survey, job.each))->err = err;
+    resolution_wanted(CONTAINER_OF(each, struct resolution, job.each))->err = err;
 }
 
-static struct survey *survey_start(struct ox_kafka_request *r, struct wanted_list wanted,
-                                   void (*respond)(struct ox_kafka_request *r))
+static struct resolution *resolution_start(struct ox_kafka_request *r, struct wanted_list wanted,
+                                           void (*respond)(struct ox_kafka_request *r))
 {
-    struct survey *survey = ox_kafka_each(r, sizeof *survey, wanted.n_topics, survey_find);
-    survey->wanted = wanted;
-    survey->job.each.item_done = survey_note;
-    survey->job.each.all_done = respond;
-    return survey;
+    struct resolution *resolution = ox_kafka_each(r, sizeof *resolution, wanted.n_topics, resolution_find);
+    resolution->wanted = wanted;
+    resolution->job.each.item_done = resolution_note;
+    resolution->job.each.all_done = respond;
+    return resolution;
 }
 
 static int wanted_by_name(const void *left, const void *right)
@@ -237,10 +237,10 @@ struct assignment {
 static struct ox_kafka_leader assignment_leader(struct ox_kafka_request *r, const struct ox_kafka_topic *topic,
                                                 int32_t partition)
 {
-    struct survey *survey = r->state;
+    struct resolution *resolution = r->state;
     struct ox_kafka_leader leader = ox_kafka_leader_check(r->server, topic, partition);
-    survey->needs_survey |= survey->is_skipped && leader.node.id < 0;
-    if (leader.node.id >= 0 || !survey->awaited_move || survey->lookup_failed)
+    resolution->needs_resolution |= resolution->is_skipped && leader.node.id < 0;
+    if (leader.node.id >= 0 || !resolution->awaited_move || resolution->lookup_failed)
         return leader;
     uint32_t hash = ox_kafka_partition_hash(topic, partition);
     struct ox_owner owner = ox_owner_check_hash(&r->server->shard->owners, OX_KAFKA_NAMESPACE, hash);
@@ -251,11 +251,11 @@ static struct ox_kafka_leader assignment_leader(struct ox_kafka_request *r, cons
 
 static bool assignment_is_reachable(struct ox_kafka_request *r, int32_t node)
 {
-    struct survey *survey = r->state;
+    struct resolution *resolution = r->state;
     uint64_t bit = node < 64 ? UINT64_C(1) << node : 0;
-    if (!(survey->reachable & bit) && ox_kafka_node_find(r->server, node, r->listener).id < 0)
+    if (!(resolution->reachable & bit) && ox_kafka_node_find(r->server, node, r->listener).id < 0)
         return false;
-    survey->reachable |= bit;
+    resolution->reachable |= bit;
     return true;
 }
 
@@ -326,15 +326,15 @@ static void metadata_fill(struct ox_kafka_request *r)
 {
     const struct oxk_metadata_request *request = r->body;
     struct oxk_metadata_response *response = r->response;
-    const struct survey *survey = r->state;
+    const struct resolution *resolution = r->state;
     metadata_add_cluster(r, response);
     metadata_add_departed(r, response);
     if (request->include_cluster_authorized_operations)
         response->cluster_authorized_operations = ox_kafka_operations(r, OX_ACL_CLUSTER, NULL);
-    for (size_t i = 0; i < survey->wanted.n_topics && !survey->needs_survey; i++) {
-        const struct wanted *wanted = &survey->wanted.topics[i];
+    for (size_t i = 0; i < resolution->wanted.n_topics && !resolution->needs_resolution; i++) {
+        const struct wanted *wanted = &resolution->wanted.topics[i];
         const struct ox_kafka_topic *topic = wanted_find(r->server, wanted);
-        if (!topic && survey->wanted.all)
+        if (!topic && resolution->wanted.all)
             continue;
         struct oxk_metadata_response_topic *result = OX_KAFKA_APPEND(&r->arena, response, topics);
         result->name = wanted->refused && !ox_kafka_uuid_is_zero(wanted->id) ? NULL : wanted->name;
@@ -355,20 +355,20 @@ static void metadata_respond(struct ox_kafka_request *r)
     ox_kafka_reply(r);
 }
 
-// A list of all topics needs no survey if each partition has a leader, which halves its cost. True if it has replied.
+// A list of all topics needs no resolution if each partition has a leader, which halves its cost. True if it has replied.
 static bool metadata_respond_at_once(struct ox_kafka_request *r, struct wanted_list all)
 {
-    struct survey *survey = r->state = ox_kafka_alloc(r, 1, sizeof *survey);
-    survey->wanted = all;
-    survey->is_skipped = true;
+    struct resolution *resolution = r->state = ox_kafka_alloc(r, 1, sizeof *resolution);
+    resolution->wanted = all;
+    resolution->is_skipped = true;
     for (size_t i = 0; i < all.n_topics; i++)
         all.topics[i].refused = !ox_kafka_permits(r, OX_ACL_TOPIC, all.topics[i].name);
     metadata_fill(r);
-    if (survey->needs_survey)
+    if (resolution->needs_resolution)
         *(struct oxk_metadata_response *)r->response = OX_KAFKA_DEFAULTS(oxk_metadata_response);
     else
         ox_kafka_reply(r);
-    return !survey->needs_survey;
+    return !resolution->needs_resolution;
 }
 
 static bool metadata_wants_all(const struct ox_kafka_request *r)
@@ -394,7 +394,7 @@ static void metadata_start(struct ox_kafka_request *r)
         return;
     if (!list.all && list.topics)
         qsort(list.topics, list.n_topics, sizeof *list.topics, wanted_by_position);
-    survey_start(r, list, metadata_respond)->may_create = request->allow_auto_topic_creation && !list.all;
+    resolution_start(r, list, metadata_respond)->may_create = request->allow_auto_topic_creation && !list.all;
 }
 
 static bool metadata_is_heavy(const struct ox_kafka_request *r)
@@ -452,10 +452,10 @@ static void page_respond(struct ox_kafka_request *r)
 {
     const struct oxk_describe_topic_partitions_request *request = r->body;
     struct oxk_describe_topic_partitions_response *response = r->response;
-    const struct survey *survey = r->state;
+    const struct resolution *resolution = r->state;
     int32_t room = OX_MIN(OX_MAX(request->response_partition_limit, 1), PAGE_PARTITIONS_MAX);
-    for (size_t i = 0; i < survey->wanted.n_topics && !response->next_cursor; i++) {
-        const struct wanted *wanted = &survey->wanted.topics[i];
+    for (size_t i = 0; i < resolution->wanted.n_topics && !response->next_cursor; i++) {
+        const struct wanted *wanted = &resolution->wanted.topics[i];
         const struct ox_kafka_topic *topic = wanted_find(r->server, wanted);
         bool resumed = request->cursor && strcmp(request->cursor->topic_name, wanted->name) == 0;
         int32_t from = resumed ? OX_MAX(request->cursor->partition_index, 0) : 0;
@@ -464,7 +464,7 @@ static void page_respond(struct ox_kafka_request *r)
             response->next_cursor = ox_kafka_alloc(r, 1, sizeof *response->next_cursor);
             *response->next_cursor = (struct oxk_describe_topic_partitions_response_next_cursor){wanted->name, from + room};
         }
-        if (topic ? room == 0 : survey->wanted.all)
+        if (topic ? room == 0 : resolution->wanted.all)
             continue;
         struct oxk_describe_topic_partitions_response_topic *result = OX_KAFKA_APPEND(&r->arena, response, topics);
         result->name = wanted->name;
@@ -485,7 +485,7 @@ void kafka_handle_describe_topic_partitions(struct ox_kafka_request *r)
     for (size_t i = 0; i < request->n_topics; i++)
         OX_KAFKA_APPEND(&r->arena, &list, topics)->name = request->topics[i].name;
     wanted_complete(r, &list, request->cursor ? request->cursor->topic_name : "");
-    survey_start(r, list, page_respond);
+    resolution_start(r, list, page_respond);
 }
 
 // ---- DescribeCluster

@@ -18,18 +18,18 @@ static size_t type_of(const char *name)
     return type;
 }
 
-static struct verdict verdict_invalid(const char *message)
+static struct item_result outcome_invalid(const char *message)
 {
-    return (struct verdict){OX_KAFKA_INVALID_REQUEST, message};
+    return (struct item_result){OX_KAFKA_INVALID_REQUEST, message};
 }
 
-static struct verdict verdict_of_store(enum ox_err err)
+static struct item_result outcome_of_store(enum ox_err err)
 {
     bool retriable = ox_err_class(err) == OX_CLASS_RETRY || ox_err_class(err) == OX_CLASS_REFRESH;
-    return (struct verdict){err == OX_E_TOO_BIG ? OX_KAFKA_POLICY_VIOLATION
-                            : retriable         ? OX_KAFKA_REQUEST_TIMED_OUT
-                                                : OX_KAFKA_UNKNOWN_SERVER_ERROR,
-                            ox_quotas_error_text(err)};
+    return (struct item_result){err == OX_E_TOO_BIG ? OX_KAFKA_POLICY_VIOLATION
+                                : retriable         ? OX_KAFKA_REQUEST_TIMED_OUT
+                                                    : OX_KAFKA_UNKNOWN_SERVER_ERROR,
+                                ox_quotas_error_text(err)};
 }
 
 // ---- DescribeClientQuotas
@@ -39,21 +39,21 @@ struct filter {
     bool strict;
 };
 
-static struct verdict filter_add(struct ox_kafka_request *r, struct filter *f,
-                                 const struct oxk_describe_client_quotas_request_component *c)
+static struct item_result filter_add(struct ox_kafka_request *r, struct filter *f,
+                                     const struct oxk_describe_client_quotas_request_component *c)
 {
     size_t type = type_of(c->entity_type);
     if (type == TYPES)
-        return (struct verdict){*c->entity_type ? OX_KAFKA_UNSUPPORTED_VERSION : OX_KAFKA_INVALID_REQUEST,
-                                ox_kafka_printf(r, "The entity type '%s' is unknown.", c->entity_type)};
+        return (struct item_result){*c->entity_type ? OX_KAFKA_UNSUPPORTED_VERSION : OX_KAFKA_INVALID_REQUEST,
+                                    ox_kafka_printf(r, "The entity type '%s' is unknown.", c->entity_type)};
     if (f->on[type])
-        return verdict_invalid(ox_kafka_printf(r, "The filter names the entity type '%s' twice.", c->entity_type));
+        return outcome_invalid(ox_kafka_printf(r, "The filter names the entity type '%s' twice.", c->entity_type));
     if (c->match_type < MATCH_EXACT || c->match_type > MATCH_ANY)
-        return verdict_invalid(ox_kafka_printf(r, "The match type %d is unknown.", c->match_type));
+        return outcome_invalid(ox_kafka_printf(r, "The match type %d is unknown.", c->match_type));
     if ((c->match_type == MATCH_EXACT) != (c->match != NULL))
-        return verdict_invalid("An exact match needs a name, and the other match types must not have one.");
+        return outcome_invalid("An exact match needs a name, and the other match types must not have one.");
     f->on[type] = c;
-    return (struct verdict){0};
+    return (struct item_result){0};
 }
 
 static bool filter_matches(const struct filter *f, size_t type, const char *name)
@@ -98,32 +98,32 @@ static void describe_matching(struct ox_kafka_request *r, const struct filter *f
         OX_KAFKA_ARRAY(&r->arena, response, entries, 0);
 }
 
-static struct verdict describe_run(struct ox_kafka_request *r)
+static struct item_result describe_run(struct ox_kafka_request *r)
 {
     const struct oxk_describe_client_quotas_request *request = r->body;
     const struct oxk_quota_record *record = NULL;
     struct filter f = {.strict = request->strict};
     for (size_t i = 0; i < request->n_components; i++) {
-        struct verdict verdict = filter_add(r, &f, &request->components[i]);
-        if (verdict.code)
-            return verdict;
+        struct item_result outcome = filter_add(r, &f, &request->components[i]);
+        if (outcome.code)
+            return outcome;
     }
     if (f.on[TYPE_IP] && request->n_components > 1)
-        return verdict_invalid("Invalid entity filter component combination. " IP_ALONE);
+        return outcome_invalid("Invalid entity filter component combination. " IP_ALONE);
     enum ox_err err = ox_quotas_get(r->server, &record);
     if (err)
-        return verdict_of_store(err);
+        return outcome_of_store(err);
     describe_matching(r, &f, record);
-    return (struct verdict){0};
+    return (struct item_result){0};
 }
 
 void kafka_handle_describe_client_quotas(struct ox_kafka_request *r)
 {
     struct oxk_describe_client_quotas_response *response = r->response;
-    struct verdict verdict = describe_run(r);
-    response->error_code = verdict.code;
-    response->error_message = verdict.message;
-    if (verdict.code)
+    struct item_result outcome = describe_run(r);
+    response->error_code = outcome.code;
+    response->error_message = outcome.message;
+    if (outcome.code)
         response->entries = NULL;
     ox_kafka_reply(r);
 }
@@ -142,12 +142,12 @@ struct change {
     struct oxk_alter_client_quotas_response_entry *out;
 };
 
-static void change_refuse(struct oxk_alter_client_quotas_response_entry *out, struct verdict verdict)
+static void change_refuse(struct oxk_alter_client_quotas_response_entry *out, struct item_result outcome)
 {
     if (out->error_code)
         return;
-    out->error_code = verdict.code;
-    out->error_message = verdict.message;
+    out->error_code = outcome.code;
+    out->error_message = outcome.message;
 }
 
 static const char *change_read_entity(struct ox_kafka_request *r, struct change *c)
@@ -219,25 +219,25 @@ static void alter_check(struct alteration *a)
         if (!wrong)
             wrong = change_check_ops(r, &changes[count++]);
         if (wrong)
-            change_refuse(&response->entries[i], verdict_invalid(wrong));
+            change_refuse(&response->entries[i], outcome_invalid(wrong));
     }
     qsort(changes, count, sizeof *changes, ox_quota_compare);
     for (const struct change *c = changes; c < changes + count; c++) {
         bool repeated = (c > changes && ox_quota_compare(c - 1, c) == 0) ||
                         (c + 1 < changes + count && ox_quota_compare(c, c + 1) == 0);
         if (repeated && (c->entity.user || c->entity.client_id))
-            change_refuse(c->out, verdict_invalid("The request names this entity more than once."));
+            change_refuse(c->out, outcome_invalid("The request names this entity more than once."));
         if (!c->out->error_code)
             change_take(a, c);
     }
     ox_quotas_sort(&a->edit.wanted);
 }
 
-static void alter_finish(struct ox_kafka_request *r, struct verdict verdict)
+static void alter_finish(struct ox_kafka_request *r, struct item_result outcome)
 {
     struct oxk_alter_client_quotas_response *response = r->response;
     for (size_t i = 0; i < response->n_entries; i++)
-        change_refuse(&response->entries[i], verdict);
+        change_refuse(&response->entries[i], outcome);
     ox_kafka_reply(r);
 }
 
@@ -261,7 +261,7 @@ static void alter_stored(struct ox_op *op)
     const struct alteration *a = CONTAINER_OF(op, struct alteration, edit.op);
     for (size_t i = 0; !op->err && i < a->edit.wanted.n_quotas; i++)
         quota_warn(a->r, &a->edit.wanted.quotas[i]);
-    alter_finish(a->r, op->err ? verdict_of_store(op->err) : (struct verdict){0});
+    alter_finish(a->r, op->err ? outcome_of_store(op->err) : (struct item_result){0});
 }
 
 static void alter_list_entities(struct ox_kafka_request *r)
@@ -285,9 +285,9 @@ void kafka_handle_alter_client_quotas(struct ox_kafka_request *r)
     struct alteration *a = ox_kafka_alloc(r, 1, sizeof *a);
     *a = (struct alteration){.edit.origin = "", .r = r};
     alter_list_entities(r);
-    struct verdict refusal = {ox_kafka_permit(r, OX_ACL_CLUSTER, NULL), NULL};
+    struct item_result refusal = {ox_kafka_permit(r, OX_ACL_CLUSTER, NULL), NULL};
     if (!refusal.code && request->n_entries > ENTRIES_MAX)
-        refusal = (struct verdict){OX_KAFKA_POLICY_VIOLATION, "A request can change at most 10,000 entities."};
+        refusal = (struct item_result){OX_KAFKA_POLICY_VIOLATION, "A request can change at most 10,000 entities."};
     if (!refusal.code)
         alter_check(a);
     if (request->validate_only || a->edit.wanted.n_quotas == 0) {

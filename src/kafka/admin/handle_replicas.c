@@ -94,28 +94,28 @@ struct reassignment {
     struct ox_kafka_topic_configure configure;
 };
 
-static struct verdict verdict_of_assignment(const char *message)
+static struct item_result outcome_of_assignment(const char *message)
 {
-    return (struct verdict){OX_KAFKA_INVALID_REPLICA_ASSIGNMENT, message};
+    return (struct item_result){OX_KAFKA_INVALID_REPLICA_ASSIGNMENT, message};
 }
 
 // Whether the topic can get another factor.
-static struct verdict factor_verdict(struct ox_kafka_request *r, const struct ox_kafka_topic *topic)
+static struct item_result factor_outcome(struct ox_kafka_request *r, const struct ox_kafka_topic *topic)
 {
     const struct oxk_alter_partition_reassignments_request *request = r->body;
     if (!request->allow_replication_factor_change)
-        return (struct verdict){OX_KAFKA_INVALID_REPLICATION_FACTOR,
-                                "The assignment changes the replication factor, which the request does not allow."};
+        return (struct item_result){OX_KAFKA_INVALID_REPLICATION_FACTOR,
+                                    "The assignment changes the replication factor, which the request does not allow."};
     if (topic->mirror.read_only)
-        return (struct verdict){OX_KAFKA_POLICY_VIOLATION, OX_MIRRORED_TEXT};
+        return (struct item_result){OX_KAFKA_POLICY_VIOLATION, OX_MIRRORED_TEXT};
     if (topic->internal)
-        return verdict_of_assignment("This is an internal topic, which the broker manages.");
+        return outcome_of_assignment("This is an internal topic, which the broker manages.");
     if (!topic->partitioned)
-        return verdict_of_assignment("This is a non-partitioned Pulsar topic, which has no replication factor.");
+        return outcome_of_assignment("This is a non-partitioned Pulsar topic, which has no replication factor.");
     if (!ox_kafka_storage_is_shared(r->server, topic))
-        return verdict_of_assignment(
+        return outcome_of_assignment(
             "The embedded store keeps one copy. A higher factor needs BookKeeper or a bucket.");
-    return (struct verdict){0};
+    return (struct item_result){0};
 }
 
 // Ids may repeat, because tools build on the lists that they were shown.
@@ -131,22 +131,22 @@ static const char *replicas_check(struct ox_kafka_request *r, const int32_t *ids
 
 // Other followers are accepted, because a tool may change the factor in several requests. Another leader alone is not:
 // the operator would believe that the partition has left its broker.
-static struct verdict reassignment_verdict(struct ox_kafka_request *r, const struct ox_kafka_topic *topic, size_t factor,
-                                           const struct oxk_alter_partition_reassignments_request_partition *wanted)
+static struct item_result reassignment_outcome(struct ox_kafka_request *r, const struct ox_kafka_topic *topic, size_t factor,
+                                               const struct oxk_alter_partition_reassignments_request_partition *wanted)
 {
     if (!ox_kafka_topic_has(topic, wanted->partition_index))
-        return (struct verdict){OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION, NULL};
+        return (struct item_result){OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION, NULL};
     if (!wanted->replicas)
-        return (struct verdict){OX_KAFKA_NO_REASSIGNMENT_IN_PROGRESS, NULL};
+        return (struct item_result){OX_KAFKA_NO_REASSIGNMENT_IN_PROGRESS, NULL};
     const char *wrong = replicas_check(r, wanted->replicas, wanted->n_replicas);
     if (wrong)
-        return verdict_of_assignment(wrong);
+        return outcome_of_assignment(wrong);
     if (wanted->n_replicas != factor)
-        return factor_verdict(r, topic);
+        return factor_outcome(r, topic);
     if (wanted->replicas[0] != ox_kafka_leader_check(r->server, topic, wanted->partition_index).node.id)
-        return verdict_of_assignment(
+        return outcome_of_assignment(
             "Oxbow's brokers hold no replicas. To change a leader, transfer its bundle with oxbowctl.");
-    return (struct verdict){0};
+    return (struct item_result){0};
 }
 
 static bool reassignment_edit(struct ox_kafka_topic_configure *c, struct ox_kv *configs)
@@ -187,11 +187,11 @@ static ox_step reassignment_check(struct ox_seq *s)
     bool is_mixed = false;
     a->factor = 0;
     for (size_t i = 0; i < wanted->n_partitions; i++) {
-        struct verdict verdict = reassignment_verdict(r, topic, present, &wanted->partitions[i]);
-        response->responses[a->job.each.at].partitions[i].error_code = verdict.code;
-        response->responses[a->job.each.at].partitions[i].error_message = verdict.message;
-        is_mixed |= !verdict.code && a->factor && a->factor != wanted->partitions[i].n_replicas;
-        a->factor = verdict.code ? a->factor : wanted->partitions[i].n_replicas;
+        struct item_result outcome = reassignment_outcome(r, topic, present, &wanted->partitions[i]);
+        response->responses[a->job.each.at].partitions[i].error_code = outcome.code;
+        response->responses[a->job.each.at].partitions[i].error_message = outcome.message;
+        is_mixed |= !outcome.code && a->factor && a->factor != wanted->partitions[i].n_replicas;
+        a->factor = outcome.code ? a->factor : wanted->partitions[i].n_replicas;
     }
     if (is_mixed)
         return kafka_admin_refuse(&a->job, OX_KAFKA_INVALID_REPLICA_ASSIGNMENT,

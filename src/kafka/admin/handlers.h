@@ -23,20 +23,20 @@ enum {
 enum { SOURCE_TOPIC = 1, SOURCE_CLUSTER = 3, SOURCE_STATIC_BROKER = 4, SOURCE_DEFAULT = 5, SOURCE_GROUP = 8 };
 
 // The result for one item of a request.
-struct verdict {
+struct item_result {
     enum ox_kafka_error code;
     const char *message; // static, or in the request's arena
 };
 
-// The verdict for the outcome of an operation on a topic.
-struct verdict kafka_admin_verdict(struct ox_kafka_request *r, const char *topic, enum ox_err err);
+// The result for the outcome of an operation on a topic.
+struct item_result kafka_admin_result(struct ox_kafka_request *r, const char *topic, enum ox_err err);
 
 // The first member of the state of a request that describes or changes topics.
 struct topic_job {
     struct ox_kafka_each each;
-    const char *name;       // of the current topic
-    struct verdict refusal; // of the current topic; it overrules the outcome of the sequence
-    size_t weight;          // of the current topic, for ox_kafka_each_overlap; 0: the next topic waits for it
+    const char *name;           // of the current topic
+    struct item_result refusal; // of the current topic; it overrules the outcome of the sequence
+    size_t weight;              // of the current topic, for ox_kafka_each_overlap; 0: the next topic waits for it
     // Pulsar's policies. With `system`, which a handler may set, only the namespace's are read.
     struct scope_get policies;
     bool has_policies;
@@ -62,7 +62,7 @@ ox_step kafka_admin_refuse_throttled(struct topic_job *job);
 ox_step kafka_admin_begin(struct topic_job *job, const char *name, bool duplicate, ox_step_fn next);
 // The last step after a change: the catalog shows it before the client gets its answer.
 ox_step kafka_admin_refresh(struct ox_seq *s);
-// Writes the current topic's verdict into its result and clears the refusal.
+// Writes the current topic's outcome into its result and clears the refusal.
 void kafka_admin_end(struct topic_job *job, enum ox_err err, int16_t *ret_code, const char **ret_message);
 
 // The replicas that all APIs report for a topic's partitions: the leader, and then the live brokers with the next ids.

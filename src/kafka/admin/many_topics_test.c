@@ -311,7 +311,7 @@ static void test_limits_hold_within_a_request(void **state)
 {
     struct many *m = *state;
     many_create(m, 0, 1, 2);
-    m->w.rig.shard.config.cluster_partitions_max = (uint32_t)m->w.rig.shard.census.partitions + 8;
+    m->w.rig.shard.config.cluster_partitions_max = (uint32_t)m->w.rig.shard.partition_count.partitions + 8;
     assert_int_equal(many_create(m, 1, 20, 2), 4);
     m->w.rig.shard.config.cluster_partitions_max = 0;
     rig_policies(&m->w.rig, "{\"max_topics_per_namespace\":16}");

@@ -47,26 +47,27 @@ static void produce_list_records(struct produce *p)
     pause->record_errors += count;
 }
 
-static void produce_fail(struct produce *p, struct ox_kverdict verdict)
+static void produce_fail(struct produce *p, struct ox_kcheck_result check_result)
 {
     struct ox_kafka_request *r = p->item.r;
     struct oxk_produce_response *response = r->response;
     struct oxk_produce_response_partition *out = p->item.out;
-    if (verdict.code == OX_KAFKA_KAFKA_STORAGE_ERROR && r->version < WITH_STORAGE_ERROR)
-        verdict.code = OX_KAFKA_NOT_LEADER_OR_FOLLOWER;
-    p->item.target.error = verdict.code;
+    if (check_result.code == OX_KAFKA_KAFKA_STORAGE_ERROR && r->version < WITH_STORAGE_ERROR)
+        check_result.code = OX_KAFKA_NOT_LEADER_OR_FOLLOWER;
+    p->item.target.error = check_result.code;
     struct ox_kbatch b;
     if (ox_kbatch_parse(ox_span_of_buf(p->append.batch), &b))
         b = ox_kbatch_blank(0);
     refusals_note(&p->item.target, &b);
-    if (verdict.code == OX_KAFKA_OUT_OF_ORDER_SEQUENCE_NUMBER && refusals_explain_gap(&p->item.target, &b))
-        verdict = (struct ox_kverdict){.code = OX_KAFKA_NOT_ENOUGH_REPLICAS, .why = "an earlier batch has to be sent again"};
-    out->error_code = verdict.code;
-    out->error_message = verdict.why;
+    if (check_result.code == OX_KAFKA_OUT_OF_ORDER_SEQUENCE_NUMBER && refusals_explain_gap(&p->item.target, &b))
+        check_result = (struct ox_kcheck_result){.code = OX_KAFKA_NOT_ENOUGH_REPLICAS,
+                                                 .why = "an earlier batch has to be sent again"};
+    out->error_code = check_result.code;
+    out->error_message = check_result.why;
     out->base_offset = -1;
-    if (verdict.of_records)
+    if (check_result.of_records)
         produce_list_records(p);
-    if (out->n_record_errors && verdict.code == OX_KAFKA_INVALID_TIMESTAMP) // Kafka's text; each record has the cause
+    if (out->n_record_errors && check_result.code == OX_KAFKA_INVALID_TIMESTAMP) // Kafka's text; each record has the cause
         out->error_message = "One or more records have been rejected due to invalid timestamp";
     ox_free(p->errors.items);
     KAFKA_HINT_LEADER(r, response, out, &p->item.target);
@@ -80,16 +81,17 @@ static void produce_appended(struct ox_op *op)
     struct oxk_produce_response_partition *out = p->item.out;
     out->log_start_offset = p->item.target.partition->start;
     if (op->err && p->was_writable && ox_partition_mark(p->item.target.partition).read_only) { // a retry may be forwarded
-        produce_fail(p, (struct ox_kverdict){.code = OX_KAFKA_NOT_ENOUGH_REPLICAS, .why = "the topic has just become a copy"});
-    } else if (op->err && p->append.verdict.code) {
-        produce_fail(p, p->append.verdict);
+        produce_fail(p, (struct ox_kcheck_result){.code = OX_KAFKA_NOT_ENOUGH_REPLICAS,
+                                                  .why = "the topic has just become a copy"});
+    } else if (op->err && p->append.check_result.code) {
+        produce_fail(p, p->append.check_result);
     } else if (op->err) {
         const char *why =
             op->err == OX_E_PRODUCER_BUSY ? "the topic has an exclusive Pulsar producer" : ox_err_text(op->err);
         const struct ox_mledger *ml = p->item.target.partition->topic->ml;
         if (op->err == OX_E_NO_SPACE && ml && ox_ml_is_at_limit(ml))
             why = OX_ML_AT_LIMIT_TEXT;
-        produce_fail(p, (struct ox_kverdict){.code = ox_kafka_partition_error(op->err), .why = why});
+        produce_fail(p, (struct ox_kcheck_result){.code = ox_kafka_partition_error(op->err), .why = why});
     } else {
         out->error_code = OX_KAFKA_NONE;
         out->base_offset = p->append.base_offset;
@@ -159,20 +161,20 @@ static void produce_pace(struct produce *p, const struct ox_kbatch *b)
 }
 
 // The rules that depend on the request. The partition checks the rest.
-static struct ox_kverdict produce_check(const struct produce *p, const struct ox_kbatch *b)
+static struct ox_kcheck_result produce_check(const struct produce *p, const struct ox_kbatch *b)
 {
     const struct oxk_produce_request *request = p->item.r->body;
     if (request->acks < -1 || request->acks > 1)
-        return (struct ox_kverdict){.code = OX_KAFKA_INVALID_REQUIRED_ACKS, .why = "acks must be 0, 1 or -1"};
+        return (struct ox_kcheck_result){.code = OX_KAFKA_INVALID_REQUIRED_ACKS, .why = "acks must be 0, 1 or -1"};
     if ((b->attributes & OX_KBATCH_CODEC) == OX_KCODEC_ZSTD && p->item.r->version < WITH_ZSTD)
-        return (struct ox_kverdict){.code = OX_KAFKA_UNSUPPORTED_COMPRESSION_TYPE};
+        return (struct ox_kcheck_result){.code = OX_KAFKA_UNSUPPORTED_COMPRESSION_TYPE};
     if (b->attributes & OX_KBATCH_TRANSACTIONAL && !request->transactional_id)
-        return (struct ox_kverdict){.code = OX_KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
-                                    .why = "a transactional batch needs a transactional id in the request"};
+        return (struct ox_kcheck_result){.code = OX_KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+                                         .why = "a transactional batch needs a transactional id in the request"};
     if (b->attributes & OX_KBATCH_TRANSACTIONAL &&
         ox_kafka_permit(p->item.r, OX_ACL_TRANSACTIONAL_ID, request->transactional_id))
-        return (struct ox_kverdict){.code = OX_KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED};
-    return (struct ox_kverdict){.code = p->item.target.error};
+        return (struct ox_kcheck_result){.code = OX_KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED};
+    return (struct ox_kcheck_result){.code = p->item.target.error};
 }
 
 // True if an earlier batch of the producer may have gone to a former leader. See refusals.h.
@@ -215,7 +217,7 @@ static void produce_forwarded(struct ox_kafka_forward *f, const struct oxk_produ
             (struct ox_krecord_error){answer->record_errors[i].batch_index,
                                       ox_kafka_strdup(f->r, answer->record_errors[i].batch_index_error_message)};
     if (answer->error_code)
-        produce_fail(p, (struct ox_kverdict){answer->error_code, true, ox_kafka_strdup(f->r, answer->error_message)});
+        produce_fail(p, (struct ox_kcheck_result){answer->error_code, true, ox_kafka_strdup(f->r, answer->error_message)});
     else
         kafka_item_finish(&p->item);
 }
@@ -246,9 +248,9 @@ static void produce_ready(struct ox_kafka_target *t)
     p->append.batch = in->records.n_parts ? in->records.parts[0] : ox_buf_empty();
     if (ox_kbatch_parse(ox_span_of_buf(p->append.batch), &b))
         b = ox_kbatch_blank(0);
-    struct ox_kverdict verdict = produce_check(p, &b);
-    if (verdict.code)
-        produce_fail(p, verdict);
+    struct ox_kcheck_result check_result = produce_check(p, &b);
+    if (check_result.code)
+        produce_fail(p, check_result);
     else if (!produce_forward(p, &b))
         produce_append(p);
 }

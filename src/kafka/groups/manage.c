@@ -136,7 +136,7 @@ static void report_collect(struct ox_kafka_task *t)
         report_group(part, group_find(table, id));
 }
 
-// True if the group, which may be NULL, may have offsets of a deleted topic. A share group's survey prunes those itself.
+// True if the group, which may be NULL, may have offsets of a deleted topic. A share group's scan prunes those itself.
 static bool report_doubts(const struct group *g)
 {
     if (!g || g->ops->shares)
@@ -177,7 +177,7 @@ static void report_run(struct ox_kafka_task *t)
         report->prunings = 0;
         report_prune(&report->pruned);
     } else if (report->detailed && report->shares != OX_SHARES_CACHED) {
-        share_survey(t, report->group_id, report_collect);
+        share_scan(t, report->group_id, report_collect);
     } else {
         report_collect(t);
     }

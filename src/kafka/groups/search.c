@@ -42,7 +42,7 @@ struct scan {
     const char *search, *state;
     struct ox_principal viewer; // without a role, it sees everything. It owns only its groups
     bool by_lag;
-    bool surveys;      // the lag of share groups is read from their partitions' owners
+    bool scans;        // the lag of share groups is read from their partitions' owners
     struct rank after; // its name is NULL for the first page
     struct ox_map topics;
     uint64_t visits;
@@ -139,7 +139,7 @@ static void visit_offsets(struct scan *q, struct visit *v, const struct offset_t
         const struct oxk_offsets_record_commit *commit = offset_committed(partition);
         if (offsets->group->ops->shares) {
             any = v->has_offsets = true;
-            lag = lag_add(lag, q->surveys && partition->progress ? partition->progress->lag : LAG_UNKNOWN);
+            lag = lag_add(lag, q->scans && partition->progress ? partition->progress->lag : LAG_UNKNOWN);
         } else if (commit && commit->offset >= 0) {
             any = v->has_offsets = true;
             lag = lag_add(lag, scan_partition_lag(t, commit->partition, commit->offset));
@@ -266,9 +266,9 @@ static void scan_collect(struct ox_kafka_task *t)
 static void scan_run(struct ox_kafka_task *t)
 {
     struct scan *q = CONTAINER_OF(t, struct scan, task);
-    q->surveys = json_object_size(q->ends) > 0 || ox_json_text(q->args, "group");
-    if (q->surveys)
-        share_survey(t, ox_json_text(q->args, "group"), scan_collect);
+    q->scans = json_object_size(q->ends) > 0 || ox_json_text(q->args, "group");
+    if (q->scans)
+        share_scan(t, ox_json_text(q->args, "group"), scan_collect);
     else
         scan_collect(t);
 }

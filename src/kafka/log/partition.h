@@ -71,7 +71,7 @@ enum ox_partition_origin {
 // Appends one batch. The batches of one producer id are stored in the order of the calls. A repeated batch is answered
 // with the offset of the original, once that is durable. A batch never repeats one from before its producer's last
 // marker. The caller bounds the bytes in flight.
-// Errors: INVALID (see `verdict`; nothing was stored), TOPIC_FENCED, TOPIC_TERMINATED, PRODUCER_BUSY (an exclusive
+// Errors: INVALID (see `check_result`; nothing was stored), TOPIC_FENCED, TOPIC_TERMINATED, PRODUCER_BUSY (an exclusive
 // Pulsar producer), QUOTA_EXCEPTION, ENCRYPTION_REQUIRED, those of the log.
 struct ox_partition_append {
     struct ox_op op;
@@ -91,11 +91,11 @@ struct ox_partition_append {
     // in, may be NULL: called for a producer's batch that would open a transaction here. It must lead to one call of
     // ox_partition_verified, which may happen inside it. Later batches of that producer wait.
     void (*verify)(struct ox_partition_append *a, int64_t producer_id, int16_t producer_epoch);
-    // in, may be NULL: receives the records at fault; they count only if verdict.of_records is set
+    // in, may be NULL: receives the records at fault; they count only if check_result.of_records is set
     struct ox_krecord_errors *errors;
-    struct ox_kverdict verdict; // result
-    int64_t base_offset;        // result
-    int64_t append_time;        // result: -1 unless the topic uses LogAppendTime
+    struct ox_kcheck_result check_result; // result
+    int64_t base_offset;                  // result
+    int64_t append_time;                  // result: -1 unless the topic uses LogAppendTime
     void *private_;
 };
 void ox_partition_append(struct ox_partition *p, struct ox_partition_append *a);

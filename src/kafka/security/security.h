@@ -9,8 +9,8 @@
 #define OX_KAFKA_SCRAM_SALT_BYTES_MAX 1024u
 
 // The `match` function for the ACLs of a struct ox_access.
-enum ox_auth_acl_verdict ox_kafka_acls_match(const struct ox_auth_acls *acls, const struct ox_names *names,
-                                             const char *peer, const struct ox_auth_request *request, struct ox_str *rule);
+enum ox_auth_acl_decision ox_kafka_acls_match(const struct ox_auth_acls *acls, const struct ox_names *names,
+                                              const char *peer, const struct ox_auth_request *request, struct ox_str *rule);
 
 // True if an ACL denies the action to a client or to its proxy, rather than that nothing allows it.
 bool ox_kafka_principal_is_denied(const struct ox_kafka *k, const struct ox_principal *who, struct ox_acl_action action);

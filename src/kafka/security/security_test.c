@@ -1,4 +1,4 @@
-// security_test.c - logins over time, and the stored ACLs under faults. tests/kafka compares the verdicts with Kafka's.
+// security_test.c - logins over time, and the stored ACLs under faults. tests/kafka compares the decisions with Kafka's.
 #include "kafka/security/security.h"
 #include "wire/sasl/scram.h"
 
@@ -194,7 +194,7 @@ static enum ox_err addition_wait(struct rig *rig, struct addition *a)
     return err;
 }
 
-static enum ox_auth_acl_verdict verdict(const struct ox_access *access, const char *peer)
+static enum ox_auth_acl_decision decision(const struct ox_access *access, const char *peer)
 {
     struct ox_auth_request request = {OX_AUTH_PRODUCE, "public/default", .topic = "persistent://public/default/t-partition-3"};
     return ox_kafka_acls_match(&access->acls, &(struct ox_names){{"me"}, 1, .own = 1}, peer, &request, NULL);
@@ -231,9 +231,9 @@ static void test_two_writers_lose_no_acl_and_hosts_match_in_any_form(void **stat
     rig_settle(rig);
     assert_true(writes > OX_COUNT(hosts));
     for (size_t i = 0; i < OX_COUNT(hosts); i++)
-        assert_int_equal(verdict(i % 2 ? &t->access : &second, hosts[i][1]), OX_AUTH_ACL_ALLOW);
-    assert_int_equal(verdict(&second, "[1::]:5"), OX_AUTH_ACL_NONE);
-    assert_int_equal(verdict(&second, "10.0.0.11:5"), OX_AUTH_ACL_NONE);
+        assert_int_equal(decision(i % 2 ? &t->access : &second, hosts[i][1]), OX_AUTH_ACL_ALLOW);
+    assert_int_equal(decision(&second, "[1::]:5"), OX_AUTH_ACL_NONE);
+    assert_int_equal(decision(&second, "10.0.0.11:5"), OX_AUTH_ACL_NONE);
     access_close(rig, &second);
 }
 
@@ -313,7 +313,7 @@ static void test_a_damaged_node_denies_and_is_not_overwritten(void **state)
     addition_start(rig, &t->access, &addition, "*");
     assert_int_equal(addition_wait(rig, &addition), OX_E_CORRUPT);
     rig_settle(rig);
-    assert_int_equal(verdict(&t->access, "10.0.0.1:5"), OX_AUTH_ACL_DENY);
+    assert_int_equal(decision(&t->access, "10.0.0.1:5"), OX_AUTH_ACL_DENY);
 }
 
 static void add_acl(struct secured *t, int8_t operation, int8_t permission)

@@ -60,7 +60,7 @@ static ox_step marker_appended(struct ox_seq *s)
     struct txn_marker *m = marker_of(s);
     ox_buf_unref(&m->append.batch);
     ox_kafka_target_release(&m->target);
-    return marker_judge(m, s->err == OX_E_INVALID ? m->append.verdict.code : ox_kafka_partition_error(s->err));
+    return marker_judge(m, s->err == OX_E_INVALID ? m->append.check_result.code : ox_kafka_partition_error(s->err));
 }
 
 static ox_step marker_append(struct ox_seq *s)

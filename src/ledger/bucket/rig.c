@@ -291,23 +291,23 @@ void rig_sweep(struct rig *r, size_t client)
     rig_lead(r, client, 20 * OX_SEC);
 }
 
-struct census {
+struct search {
     const char *text;
     size_t count;
 };
 
-static void census_visit(void *ctx, const char *path, struct ox_buf value)
+static void search_visit(void *ctx, const char *path, struct ox_buf value)
 {
-    struct census *census = ctx;
+    struct search *search = ctx;
     (void)value;
-    census->count += strstr(path, census->text) != NULL;
+    search->count += strstr(path, search->text) != NULL;
 }
 
 size_t rig_count_nodes(struct rig *r, const char *text)
 {
-    struct census census = {.text = text};
-    ox_meta_memory_tree_visit(r->tree, census_visit, &census);
-    return census.count;
+    struct search search = {.text = text};
+    ox_meta_memory_tree_visit(r->tree, search_visit, &search);
+    return search.count;
 }
 
 void rig_start_rebuild(struct rig *r, size_t client, struct ox_rebuild *op)

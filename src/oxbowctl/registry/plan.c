@@ -47,7 +47,7 @@ static json_int_t plan_last_version(const json_t *versions)
 }
 
 // A version that only Oxbow has is kept, because its absence at the source does not prove a deletion.
-static void plan_survey(struct planner *p, const char *subject)
+static void plan_compare(struct planner *p, const char *subject)
 {
     const json_t *ours = import_versions_find(p->here, subject), *theirs = import_versions_find(p->source, subject);
     json_int_t last = OX_MAX(plan_last_version(ours), plan_last_version(theirs));
@@ -193,7 +193,7 @@ struct import_plan import_plan_new(json_t *source, const json_t *here, bool is_m
                         .visited = visited,
                         .diverged = diverged};
     OX_JSON_MEMBERS(here, subject, entry)
-        plan_survey(&p, subject);
+        plan_compare(&p, subject);
     OX_JSON_MEMBERS(source, subject, entry) {
         if (!is_merge)
             plan_settings(&p, subject, entry);

@@ -116,7 +116,7 @@ static ox_step open_audit(struct ox_seq *s)
     if (c->owner->restoring)
         return OX_FINISH(s, OX_OK);
     ox_seq_bind(s, &c->step, "changes.open.audit");
-    survey_audit(c, &c->step);
+    comparison_audit(c, &c->step);
     return OX_THEN(s, open_save);
 }
 

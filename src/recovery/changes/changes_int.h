@@ -1,4 +1,4 @@
-// changes_int.h - the state that the recorder, the uploader, the keeper and the surveys share.
+// changes_int.h - the state that the recorder, the uploader, the keeper and the comparisons share.
 #ifndef OX_RECOVERY_CHANGES_CHANGES_INT_H
 #define OX_RECOVERY_CHANGES_CHANGES_INT_H
 
@@ -85,6 +85,6 @@ void saved_load(struct changes_state *c, struct ox_op *op);
 // Replaces that file durably, if it is out of date.
 void saved_store(struct changes_state *c, struct ox_op *op);
 // Declares the metadata stale if it lacks a change (CONFLICT). Otherwise a serving broker prunes. `op` may be NULL.
-void survey_audit(struct changes_state *c, struct ox_op *op);
+void comparison_audit(struct changes_state *c, struct ox_op *op);
 
 #endif

@@ -40,7 +40,7 @@ static ox_step keeper_rest(struct ox_seq *s)
     if (c->closing || s->loop->dead)
         return OX_FINISH(s, OX_OK);
     if (ox_now_ns(s->loop) >= c->audit_due_ns && changes_on_postgres(c) && !c->owner->meta->stale)
-        survey_audit(c, NULL);
+        comparison_audit(c, NULL);
     changes_mark_buckets(c);
     return json_equal(k->saved, c->known) ? OX_PARK(s, &c->progress, KEEPER_TICK_NS, keeper_save) : OX_GOTO(s, keeper_save);
 }

@@ -1,5 +1,5 @@
 // plan_locations.c - collects the locations of a ledger, and lets the judge of `storage give-up` choose among them.
-#include "move/storage/loss/verdict.h"
+#include "move/storage/loss/assessment.h"
 #include "recovery/restore/plan_int.h"
 
 // The primary, the recorded copies, and then the copies that were made after the backup.
@@ -79,7 +79,7 @@ static void location_examine(const struct location *l, int64_t id, int64_t entri
     ret->entries = entries;
     ret->proof.kind = OX_ML_KIND_DATA;
     ret->proof.where.id = id;
-    ret->proof.verdict = ret->whole || ret->holes.count > 0 ? DATA_DAMAGED : DATA_INTACT;
+    ret->proof.health = ret->whole || ret->holes.count > 0 ? DATA_DAMAGED : DATA_INTACT;
 }
 
 // Every location that may hold an entry which the primary lacks stays on record. The restore has not read the whole
@@ -101,17 +101,17 @@ static struct ox_copies locations_other_than(const struct locations *all, size_t
     return copies;
 }
 
-static struct loss_verdict locations_ask_judge(const struct locations *all, int64_t id, int64_t entries)
+static struct loss_assessment locations_ask_judge(const struct locations *all, int64_t id, int64_t entries)
 {
     struct loss_exam *exams = ox_calloc(all->count, sizeof *exams);
     for (size_t i = 0; i < all->count; i++)
         location_examine(&all->items[i], id, entries, &exams[i]);
-    struct loss_verdict verdict = loss_judge(&(struct loss_facts){.exams = exams, .count = all->count});
-    OX_ASSERT(verdict.action == LOSS_NEEDED || verdict.action == LOSS_PROMOTE || verdict.action == LOSS_LEDGER);
+    struct loss_assessment assessment = loss_judge(&(struct loss_facts){.exams = exams, .count = all->count});
+    OX_ASSERT(assessment.action == LOSS_NEEDED || assessment.action == LOSS_PROMOTE || assessment.action == LOSS_LEDGER);
     for (size_t i = 0; i < all->count; i++)
         ox_gaps_fini(&exams[i].holes);
     ox_free(exams);
-    return verdict;
+    return assessment;
 }
 
 struct located locations_judge(const struct evidence *e, const struct holder *h, struct reference *ref)
@@ -119,22 +119,22 @@ struct located locations_judge(const struct evidence *e, const struct holder *h,
     struct locations all = {0};
     locations_collect(&all, e, h, ref);
     struct located found = {.entries = ref->entries > 0 ? ref->entries : locations_count_entries(&all)};
-    struct loss_verdict verdict = locations_ask_judge(&all, ref->id, found.entries);
+    struct loss_assessment assessment = locations_ask_judge(&all, ref->id, found.entries);
     size_t silent = 0;
     while (silent < all.count && all.items[silent].state != HELD_SILENT)
         silent++;
-    if (verdict.action == LOSS_LEDGER && silent < all.count) {
+    if (assessment.action == LOSS_LEDGER && silent < all.count) {
         found.state = HELD_SILENT;
-        if (verdict.ranges.count == 0 && all.items[silent].ledger)
-            verdict.at = silent;
-        ox_gaps_fini(&verdict.ranges);
-    } else if (verdict.action == LOSS_LEDGER && verdict.ranges.count == 0) {
+        if (assessment.ranges.count == 0 && all.items[silent].ledger)
+            assessment.at = silent;
+        ox_gaps_fini(&assessment.ranges);
+    } else if (assessment.action == LOSS_LEDGER && assessment.ranges.count == 0) {
         return (struct located){.state = HELD_GONE, .entries = found.entries};
     }
-    found.primary = all.items[verdict.at].ledger;
-    found.moved = verdict.at > 0;
-    found.lost = verdict.ranges;
-    struct ox_copies copies = locations_other_than(&all, verdict.at, found.entries);
+    found.primary = all.items[assessment.at].ledger;
+    found.moved = assessment.at > 0;
+    found.lost = assessment.ranges;
+    struct ox_copies copies = locations_other_than(&all, assessment.at, found.entries);
     ox_copies_fini(&ref->copies);
     ref->copies = copies;
     return found;

@@ -3,7 +3,7 @@
 #include "broker/format/compaction_entry.h"
 #include "io/fan.h"
 #include "mledger/format/record.h"
-#include "move/storage/loss/verdict.h"
+#include "move/storage/loss/assessment.h"
 #include "recovery/restore/restore_int.h"
 #include "wire/records/entry.h"
 
@@ -79,7 +79,7 @@ static ox_step probe_examined(struct ox_seq *s)
     struct probe *p = probe_of(s);
     struct held *l = p->ledger;
     l->holes = p->exam.holes;
-    if (s->err != OX_OK || p->exam.refused || p->exam.proof.verdict == DATA_UNREACHABLE)
+    if (s->err != OX_OK || p->exam.refused || p->exam.proof.health == DATA_UNREACHABLE)
         l->state = HELD_SILENT;
     else
         l->state = p->exam.whole ? HELD_GONE : HELD_ANSWERS;

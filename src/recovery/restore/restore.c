@@ -102,7 +102,7 @@ static ox_step run_triage(struct ox_seq *s)
 
 static ox_step run_triaged(struct ox_seq *s)
 {
-    return run_of(s)->request->automatic->verdict == TRIAGE_RESTORE ? OX_GOTO(s, run_list_brokers) : OX_FINISH(s, OX_OK);
+    return run_of(s)->request->automatic->decision == TRIAGE_RESTORE ? OX_GOTO(s, run_list_brokers) : OX_FINISH(s, OX_OK);
 }
 
 static ox_step run_list_brokers(struct ox_seq *s)
@@ -178,7 +178,7 @@ static ox_step run_inspect(struct ox_seq *s)
 {
     struct run *u = run_of(s);
     const struct restore_request *q = u->request;
-    u->may_lack_commits = q->from_bucket || q->went_back || generation_verdicts_have(&q->mismatched, GENERATION_AHEAD);
+    u->may_lack_commits = q->from_bucket || q->went_back || generation_findings_have(&q->mismatched, GENERATION_AHEAD);
     run_call_server(u, OX_RECOVER_INSPECT);
     return OX_WAIT(s, run_inspected);
 }
@@ -198,9 +198,9 @@ static ox_step run_gather(struct ox_seq *s)
     const struct ox_router *router = u->factory->router;
     struct searched *all = u->evidence.storages = ox_calloc(router->count, sizeof *all);
     for (uint32_t i = 0; i < router->count; i++) {
-        enum generation_verdict verdict = generation_verdicts_get(&u->request->mismatched, ox_router_name(router, i));
-        all[i].is_ahead = verdict == GENERATION_AHEAD;
-        all[i].went_back = verdict == GENERATION_BEHIND || ox_kv_find(&u->request->older, ox_router_name(router, i));
+        enum generation_state state = generation_findings_get(&u->request->mismatched, ox_router_name(router, i));
+        all[i].is_ahead = state == GENERATION_AHEAD;
+        all[i].went_back = state == GENERATION_BEHIND || ox_kv_find(&u->request->older, ox_router_name(router, i));
     }
     u->place = 0;
     return OX_GOTO(s, run_plan_bucket);
@@ -302,7 +302,7 @@ static ox_step run_review_changes(struct ox_seq *s)
 static void run_list_unmoved(struct run *u)
 {
     const struct ox_router *router = u->factory->router;
-    bool one_is_ahead = !u->request->automatic && generation_verdicts_have(&u->request->mismatched, GENERATION_AHEAD);
+    bool one_is_ahead = !u->request->automatic && generation_findings_have(&u->request->mismatched, GENERATION_AHEAD);
     size_t known = u->plan.losses.count;
     for (uint32_t i = 0; i < router->count; i++) {
         const struct ox_place *place = ox_router_place(router, i);
@@ -507,7 +507,7 @@ static ox_step run_push_ids(struct ox_seq *s)
     if (u->place == u->factory->router->count)
         return OX_GOTO(s, run_add_bundles);
     struct ox_place *place = ox_router_place(u->factory->router, u->place++);
-    bool went_back = generation_verdicts_have(&u->request->mismatched, GENERATION_BEHIND) || u->request->older.count > 0;
+    bool went_back = generation_findings_have(&u->request->mismatched, GENERATION_BEHIND) || u->request->older.count > 0;
     e->highest_id = OX_MAX(e->highest_id, u->plan.highest_id);
     if ((place->caps.multi_broker || e->ends_unknown || went_back) && e->highest_id < INT64_MAX / 4)
         e->highest_id += RESTORE_ID_BLOCK * (int64_t)(2 + ox_loop_random(s->loop) % RESTORE_ID_BLOCKS_MAX);

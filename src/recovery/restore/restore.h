@@ -17,7 +17,7 @@ struct restore_request {
     struct ox_kv older;  // in: its keys name storages that come from a backup; the caller frees it
     void (*say)(void *ctx, const char *line); // in: gets the report, line by line; NULL: nobody does
     void *ctx;                                // in
-    struct generation_verdicts mismatched;    // in: the clusters that do not match; the caller frees it
+    struct generation_findings mismatched;    // in: the clusters that do not match; the caller frees it
     const char *clusters;    // in, or NULL: the names registered before the restore, separated by spaces
     struct ox_kv buckets;    // in: the names and URIs of buckets that the backup lacks; the caller frees it
     bool went_back;          // in: the data directory has seen newer metadata

@@ -1,4 +1,4 @@
-// triage.c - reads the facts for triage_judge, and carries out its verdict.
+// triage.c - reads the facts for triage_judge, and carries out its decision.
 #include "recovery/restore/triage.h"
 
 #define TRIAGE_REFUSED_PATH "/oxbow/refused"
@@ -16,12 +16,12 @@ static struct triage *triage_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct triage, seq);
 }
 
-static enum triage_verdict triage_reach(struct triage *t, enum triage_stage stage)
+static enum triage_decision triage_reach(struct triage *t, enum triage_stage stage)
 {
     t->facts.stage = stage;
     t->facts.doubt = t->server.doubt;
-    t->verdict = triage_judge(&t->facts);
-    return t->verdict;
+    t->decision = triage_judge(&t->facts);
+    return t->decision;
 }
 
 static ox_step triage_fail(struct triage *t, enum ox_err err, const char *format, ...)
@@ -37,7 +37,7 @@ static ox_step triage_fail(struct triage *t, enum ox_err err, const char *format
 
 static ox_step triage_finish(struct triage *t)
 {
-    switch (t->verdict) {
+    switch (t->decision) {
     case TRIAGE_AWAIT_STORAGE: return triage_fail(t, OX_E_PLACE_CLOSED, "%s", t->closed);
     case TRIAGE_AWAIT_BROKER:
         return triage_fail(t, OX_E_BUSY,
@@ -184,7 +184,7 @@ static ox_step triage_judge_bucket(struct ox_seq *s)
     const char *name = ox_router_name(t->router, t->place);
     t->facts.old_writer = t->users.incomplete || !t->users.address;
     t->facts.other_address = !t->users.same_address;
-    t->facts.bucket_behind = generation_verdicts_get(&t->request->mismatched, name) == GENERATION_BEHIND;
+    t->facts.bucket_behind = generation_findings_get(&t->request->mismatched, name) == GENERATION_BEHIND;
     if (triage_reach(t, TRIAGE_AT_BUCKETS) != TRIAGE_UNDECIDED)
         return triage_finish(t);
     t->place++;
@@ -206,9 +206,9 @@ static ox_step triage_judge_changes(struct ox_seq *s)
 static ox_step triage_act(struct ox_seq *s)
 {
     struct triage *t = triage_of(s);
-    if (t->verdict != TRIAGE_COMPLETE && t->verdict != TRIAGE_RESTORE)
+    if (t->decision != TRIAGE_COMPLETE && t->decision != TRIAGE_RESTORE)
         return triage_finish(t);
-    triage_call_server(t, t->verdict == TRIAGE_COMPLETE ? OX_RECOVER_TRUST : OX_RECOVER_EXCLUDE);
+    triage_call_server(t, t->decision == TRIAGE_COMPLETE ? OX_RECOVER_TRUST : OX_RECOVER_EXCLUDE);
     return OX_THEN(s, triage_acted);
 }
 
@@ -216,13 +216,13 @@ static ox_step triage_act(struct ox_seq *s)
 static ox_step triage_acted(struct ox_seq *s)
 {
     struct triage *t = triage_of(s);
-    enum triage_verdict done = t->verdict;
+    enum triage_decision done = t->decision;
     return triage_reach(t, TRIAGE_AT_CHANGES) == done ? triage_finish(t) : OX_GOTO(s, triage_act);
 }
 
 void triage_buckets(struct triage *t, struct ox_op *op, struct ox_router *router, const struct restore_request *request)
 {
-    OX_ASSERT(t->store && t->verdict == TRIAGE_UNDECIDED);
+    OX_ASSERT(t->store && t->decision == TRIAGE_UNDECIDED);
     t->router = router;
     t->request = request;
     ox_seq_start_op(&t->seq, t->store->loop, op, "oxbowd.triage.buckets", triage_judge_registry, triage_done);

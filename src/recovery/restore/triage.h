@@ -5,8 +5,8 @@
 #ifndef OX_RECOVERY_RESTORE_TRIAGE_H
 #define OX_RECOVERY_RESTORE_TRIAGE_H
 
+#include "recovery/restore/decision.h"
 #include "recovery/restore/restore.h"
-#include "recovery/restore/verdict.h"
 #include "recovery/safety/home.h"
 
 // Why an earlier attempt on this metadata has refused. The node /oxbow/refused holds "NUMBER GENERATION", and counts
@@ -19,11 +19,11 @@ enum triage_refusal {
 
 // Zero it and set the inputs, which describe the broker that is in doubt.
 struct triage {
-    struct triage_facts facts;   // in: those about the broker
-    uint64_t known_restore_ms;   // in: the time of the last restore before it started, or 0
-    struct ox_str *trouble;      // in
-    enum triage_verdict verdict; // result
-    enum triage_refusal refusal; // result
+    struct triage_facts facts;     // in: those about the broker
+    uint64_t known_restore_ms;     // in: the time of the last restore before it started, or 0
+    struct ox_str *trouble;        // in
+    enum triage_decision decision; // result
+    enum triage_refusal refusal;   // result
 
     // private
     struct ox_seq seq;
@@ -41,9 +41,9 @@ struct triage {
 };
 
 // The first half, before any storage is opened; it writes nothing. `store` was opened with
-// `recovering`, and `home` has checked it. The verdict is then SETTLED or UNDECIDED.
+// `recovering`, and `home` has checked it. The decision is then SETTLED or UNDECIDED.
 void triage_server(struct triage *t, struct ox_op *op, struct ox_meta *store, const struct home *home);
-// The second half, once `request` has the storages' generations. The verdict is then COMPLETE or RESTORE.
+// The second half, once `request` has the storages' generations. The decision is then COMPLETE or RESTORE.
 void triage_buckets(struct triage *t, struct ox_op *op, struct ox_router *router, const struct restore_request *request);
 // Stores a refusal after the first half. op then fails with LOCKED for COPY, and with CONFLICT for LOSSY.
 void triage_refuse(struct triage *t, struct ox_op *op, enum triage_refusal refusal);

@@ -34,14 +34,14 @@ struct ox_buf generation_range_encode(struct generation_range range)
     return ox_buf_copy(text, strlen(text));
 }
 
-enum generation_verdict generation_compare(struct generation_range range, uint64_t generation)
+enum generation_state generation_compare(struct generation_range range, uint64_t generation)
 {
     if (generation > range.current)
         return GENERATION_AHEAD;
     return generation < range.previous ? GENERATION_BEHIND : GENERATION_MATCHES;
 }
 
-static struct generation_finding *verdicts_find(const struct generation_verdicts *all, const char *cluster)
+static struct generation_finding *findings_find(const struct generation_findings *all, const char *cluster)
 {
     for (size_t i = 0; i < all->count; i++)
         if (strcmp(all->items[i].cluster, cluster) == 0)
@@ -49,35 +49,35 @@ static struct generation_finding *verdicts_find(const struct generation_verdicts
     return NULL;
 }
 
-void generation_verdicts_set(struct generation_verdicts *all, const char *cluster, enum generation_verdict verdict)
+void generation_findings_set(struct generation_findings *all, const char *cluster, enum generation_state state)
 {
-    struct generation_finding *known = verdicts_find(all, cluster);
+    struct generation_finding *known = findings_find(all, cluster);
     if (known)
-        known->verdict = verdict;
+        known->state = state;
     else
-        *OX_APPEND(all->items, all->count, all->cap) = (struct generation_finding){ox_strdup(cluster), verdict};
+        *OX_APPEND(all->items, all->count, all->cap) = (struct generation_finding){ox_strdup(cluster), state};
 }
 
-enum generation_verdict generation_verdicts_get(const struct generation_verdicts *all, const char *cluster)
+enum generation_state generation_findings_get(const struct generation_findings *all, const char *cluster)
 {
-    const struct generation_finding *known = verdicts_find(all, cluster);
-    return known ? known->verdict : GENERATION_MATCHES;
+    const struct generation_finding *known = findings_find(all, cluster);
+    return known ? known->state : GENERATION_MATCHES;
 }
 
-bool generation_verdicts_have(const struct generation_verdicts *all, enum generation_verdict verdict)
+bool generation_findings_have(const struct generation_findings *all, enum generation_state state)
 {
     for (size_t i = 0; i < all->count; i++)
-        if (all->items[i].verdict == verdict)
+        if (all->items[i].state == state)
             return true;
     return false;
 }
 
-void generation_verdicts_fini(struct generation_verdicts *all)
+void generation_findings_fini(struct generation_findings *all)
 {
     for (size_t i = 0; i < all->count; i++)
         ox_free(all->items[i].cluster);
     ox_free(all->items);
-    *all = (struct generation_verdicts){0};
+    *all = (struct generation_findings){0};
 }
 
 const char *owner_dir(const char *uri)
@@ -224,14 +224,14 @@ static ox_step job_compare(struct ox_seq *s)
     struct generation_job *j = job_of(s);
     if (j->mark.op.err != OX_OK)
         return OX_FINISH(s, j->mark.op.err);
-    j->verdict = generation_compare((struct generation_range){j->first.previous, j->range.current}, j->mark.value);
+    j->state = generation_compare((struct generation_range){j->first.previous, j->range.current}, j->mark.value);
     if (j->goal == GENERATION_RESET)
         return OX_GOTO(s, job_announce);
-    if (j->verdict == GENERATION_AHEAD)
+    if (j->state == GENERATION_AHEAD)
         return job_write(j, OX_META_CHECK, job_found_ahead);
-    if (j->verdict == GENERATION_BEHIND && !j->mark.confirmed)
+    if (j->state == GENERATION_BEHIND && !j->mark.confirmed)
         return job_mark(j, 0, true, job_compare);
-    bool advances = j->verdict == GENERATION_MATCHES && j->goal == GENERATION_ADVANCE && !j->mark.overtaken;
+    bool advances = j->state == GENERATION_MATCHES && j->goal == GENERATION_ADVANCE && !j->mark.overtaken;
     return advances ? OX_GOTO(s, job_announce) : OX_FINISH(s, OX_OK);
 }
 

@@ -28,30 +28,30 @@ struct generation_range generation_range_take(struct ox_buf *value);
 // Encodes a node's value; the caller owns one reference.
 struct ox_buf generation_range_encode(struct generation_range range);
 
-enum generation_verdict {
+enum generation_state {
     GENERATION_MATCHES,
     GENERATION_AHEAD,  // of the metadata, which therefore comes from a backup
     GENERATION_BEHIND, // the cluster comes from a backup
 };
 // Compares a cluster's generation with the metadata's range.
-enum generation_verdict generation_compare(struct generation_range range, uint64_t generation);
+enum generation_state generation_compare(struct generation_range range, uint64_t generation);
 
-// The verdicts on bookie clusters, by name. Zeroed memory is an empty list.
-struct generation_verdicts {
+// The findings on bookie clusters, by name. Zeroed memory is an empty list.
+struct generation_findings {
     struct generation_finding {
         char *cluster;
-        enum generation_verdict verdict;
+        enum generation_state state;
     } *items;
     size_t count, cap;
 };
-// Sets the verdict on a cluster, whose name is copied.
-void generation_verdicts_set(struct generation_verdicts *all, const char *cluster, enum generation_verdict verdict);
-// The verdict on a cluster; MATCHES if none was set.
-enum generation_verdict generation_verdicts_get(const struct generation_verdicts *all, const char *cluster);
-// True if some cluster has this verdict.
-bool generation_verdicts_have(const struct generation_verdicts *all, enum generation_verdict verdict);
+// Sets the state of a cluster, whose name is copied.
+void generation_findings_set(struct generation_findings *all, const char *cluster, enum generation_state state);
+// The state of a cluster; MATCHES if none was set.
+enum generation_state generation_findings_get(const struct generation_findings *all, const char *cluster);
+// True if some cluster has this state.
+bool generation_findings_have(const struct generation_findings *all, enum generation_state state);
 // Frees the items; the list is then empty.
-void generation_verdicts_fini(struct generation_verdicts *all);
+void generation_findings_fini(struct generation_findings *all);
 
 #define OWNER_FILE_PREFIX "owner-" // of an embedded store's empty file owner-IDENTITY-GENERATION
 // What the name of an owner file says.
@@ -83,17 +83,17 @@ struct generation_progress {
 // One job on a storage. Zero it and set the inputs, which are borrowed until it is done. An embedded store takes one
 // job at a time.
 struct generation_job {
-    struct ox_op op;                 // errors: PLACE_CLOSED, BUSY, and those of the metadata store and the cluster
-    struct ox_meta *meta;            // in
-    struct ox_fs *fs;                // in: for an embedded store
-    bool synced;                     // in: the previous job on that store has succeeded
-    const char *instance;            // in
-    struct ox_place *place;          // in: a cluster that stays open, or NULL for the one in `slot`
-    struct ox_router *router;        // in
-    uint32_t slot;                   // in
-    enum generation_goal goal;       // in
-    enum generation_verdict verdict; // result
-    struct ox_place_mark mark;       // result: `value` is the cluster's generation
+    struct ox_op op;             // errors: PLACE_CLOSED, BUSY, and those of the metadata store and the cluster
+    struct ox_meta *meta;        // in
+    struct ox_fs *fs;            // in: for an embedded store
+    bool synced;                 // in: the previous job on that store has succeeded
+    const char *instance;        // in
+    struct ox_place *place;      // in: a cluster that stays open, or NULL for the one in `slot`
+    struct ox_router *router;    // in
+    uint32_t slot;               // in
+    enum generation_goal goal;   // in
+    enum generation_state state; // result
+    struct ox_place_mark mark;   // result: `value` is the cluster's generation
 
     // For a job that serves requests; otherwise NULL. An advance covers the commits that were counted before it wrote the
     // node. In a bucket, the job advances again if a later one is wanted by then.

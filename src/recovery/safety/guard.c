@@ -105,7 +105,7 @@ static void check_note_mismatch(const struct check *c, bool ahead)
 {
     c->guard->outdated |= ahead;
     if (c->guard->mismatched)
-        generation_verdicts_set(c->guard->mismatched, c->name, ahead ? GENERATION_AHEAD : GENERATION_BEHIND);
+        generation_findings_set(c->guard->mismatched, c->name, ahead ? GENERATION_AHEAD : GENERATION_BEHIND);
 }
 
 static ox_step check_list(struct ox_seq *s)
@@ -253,14 +253,14 @@ static ox_step check_compared(struct ox_seq *s)
         ox_str_addf(c->why, "its generation cannot be compared with the metadata: %s", ox_err_text(s->err));
         return check_refuse(c, s->err);
     }
-    bool ahead = c->job.verdict == GENERATION_AHEAD;
+    bool ahead = c->job.state == GENERATION_AHEAD;
     c->guard->outdated |= c->job.mark.overtaken;
     c->guard->unmarked |= c->job.mark.value == 0;
-    if (c->job.verdict != GENERATION_MATCHES)
+    if (c->job.state != GENERATION_MATCHES)
         check_note_mismatch(c, ahead);
-    if (c->job.verdict == GENERATION_MATCHES && c->job.mark.overtaken && !c->guard->restoring)
+    if (c->job.state == GENERATION_MATCHES && c->job.mark.overtaken && !c->guard->restoring)
         return check_overtaken(c);
-    if (c->job.verdict == GENERATION_MATCHES || c->job.goal == GENERATION_RESET || c->guard->restoring)
+    if (c->job.state == GENERATION_MATCHES || c->job.goal == GENERATION_RESET || c->guard->restoring)
         return OX_GOTO(s, check_roll_call);
     if (ahead && c->guard->started && !c->existing && ox_storage_uri_is_bucket(c->uri)) {
         ox_str_adds(c->why, OX_BUCKET_PLACE_USED_WHY); // without a rebuild, the sweep would delete its ledgers

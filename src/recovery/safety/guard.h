@@ -20,7 +20,7 @@ struct guard {
     bool read_only;                         // public: no roll call is made; the caller looks for live brokers
     bool restoring;                         // public: a generation that does not match refuses nothing
     bool newcomer;                          // public: the data directory has not run in this cluster
-    struct generation_verdicts *mismatched; // public, or NULL: gets the verdict on each cluster that does not match
+    struct generation_findings *mismatched; // public, or NULL: gets the state of each cluster that does not match
     bool outdated;                          // read-only: a storage has shown that the metadata is not the latest
     bool unmarked;                          // read-only: a BookKeeper cluster had no generation to compare
     bool started; // public: start-up is over, so a store without an identity is being registered

@@ -59,7 +59,7 @@ static void place_progressed(struct generation_progress *progress)
 static void place_note_mismatch(struct owner_place *p)
 {
     struct owner *o = p->owner;
-    bool ahead = p->job.verdict == GENERATION_AHEAD;
+    bool ahead = p->job.state == GENERATION_AHEAD;
     o->failed = o->failed || !ahead; // so it is compared again, because the current storage may be put back
     ox_error(o->router->loop->log, "oxbowd.generation.mismatch", "cluster=%s reason=" OX_LOG_Q,
              ox_router_name(o->router, p->slot),
@@ -80,7 +80,7 @@ static void place_job_done(struct ox_op *op)
     o->failed = o->failed || op->err != OX_OK;
     if (op->err == OX_OK && p->job.mark.overtaken)
         ox_meta_declare_stale(o->meta, OX_PLACE_OVERTAKEN);
-    p->mismatched = p->job.goal == GENERATION_ADVANCE && p->job.verdict != GENERATION_MATCHES;
+    p->mismatched = p->job.goal == GENERATION_ADVANCE && p->job.state != GENERATION_MATCHES;
     if (op->err == OX_OK && p->mismatched)
         place_note_mismatch(p);
     place_answer(p, p->job.announced, p->job.announced, op->err);

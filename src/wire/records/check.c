@@ -4,9 +4,9 @@
 #include "base/encoding/crc32c.h"
 #include "base/mem.h"
 
-static const struct ox_kverdict accepted;
+static const struct ox_kcheck_result accepted;
 
-struct ox_kverdict ox_kbatch_check_frame(struct ox_span bytes, size_t bytes_max, struct ox_kbatch *ret)
+struct ox_kcheck_result ox_kbatch_check_frame(struct ox_span bytes, size_t bytes_max, struct ox_kbatch *ret)
 {
     enum ox_err err = ox_kbatch_parse(bytes, ret);
     if (err == OX_E_END_OF_FILE)
@@ -39,7 +39,7 @@ static const char *check_header(const struct ox_kbatch *b)
     return NULL;
 }
 
-static struct ox_kverdict check_record(const struct ox_krecord *r, int32_t index, const struct ox_krules *rules)
+static struct ox_kcheck_result check_record(const struct ox_krecord *r, int32_t index, const struct ox_krules *rules)
 {
     if (r->offset_delta != index)
         return ox_krefuse(OX_KREFUSAL_INVALID, "the offset deltas of the records must be 0, 1, 2 and so on");
@@ -54,28 +54,28 @@ static struct ox_kverdict check_record(const struct ox_krecord *r, int32_t index
 
 // As in Kafka, a bad timestamp in any record decides the batch's error code. Wrong offset deltas end the check: they
 // compress so well that a tiny batch could fill the list.
-static struct ox_kverdict check_records(const struct ox_kbatch *b, struct ox_span plain, const struct ox_krules *rules,
-                                        struct ox_krecord_errors *errors, int64_t *max_timestamp)
+static struct ox_kcheck_result check_records(const struct ox_kbatch *b, struct ox_span plain, const struct ox_krules *rules,
+                                             struct ox_krecord_errors *errors, int64_t *max_timestamp)
 {
-    struct ox_kverdict verdict = accepted;
+    struct ox_kcheck_result check_result = accepted;
     int32_t index = 0;
     for (struct ox_krecord r; ox_krecord_next(b, &plain, &r); index++) {
-        struct ox_kverdict v = check_record(&r, index, rules);
+        struct ox_kcheck_result v = check_record(&r, index, rules);
         if (v.code && errors && errors->count < OX_KRECORD_ERRORS_MAX)
             *OX_APPEND(errors->items, errors->count, errors->cap) = (struct ox_krecord_error){index, v.why};
-        if (v.code && (!verdict.code || v.code == OX_KREFUSAL_TIMESTAMP))
-            verdict = (struct ox_kverdict){v.code, true, v.why};
+        if (v.code && (!check_result.code || v.code == OX_KREFUSAL_TIMESTAMP))
+            check_result = (struct ox_kcheck_result){v.code, true, v.why};
         if (r.offset_delta != index)
-            return verdict;
+            return check_result;
         *max_timestamp = OX_MAX(*max_timestamp, r.timestamp);
     }
     if (plain.len > 0 || index != b->count)
         return ox_krefuse(OX_KREFUSAL_INVALID, "a record is malformed, or the batch has another count than it states");
-    return verdict;
+    return check_result;
 }
 
-static struct ox_kverdict check_recompress(struct ox_kbatch *b, struct ox_span plain, const struct ox_krules *rules,
-                                           struct ox_buf *ret)
+static struct ox_kcheck_result check_recompress(struct ox_kbatch *b, struct ox_span plain,
+                                                const struct ox_krules *rules, struct ox_buf *ret)
 {
     b->attributes = (uint16_t)((b->attributes & ~OX_KBATCH_CODEC) | rules->codec);
     struct ox_buf built = ox_kbatch_build(b, plain);
@@ -88,8 +88,8 @@ static struct ox_kverdict check_recompress(struct ox_kbatch *b, struct ox_span p
     return accepted;
 }
 
-struct ox_kverdict ox_kbatch_check(const struct ox_kbatch *b, const struct ox_krules *rules, struct ox_inflater *z,
-                                   struct ox_krecord_errors *errors, struct ox_buf *ret_rewritten)
+struct ox_kcheck_result ox_kbatch_check(const struct ox_kbatch *b, const struct ox_krules *rules, struct ox_inflater *z,
+                                        struct ox_krecord_errors *errors, struct ox_buf *ret_rewritten)
 {
     const char *why = check_header(b);
     if (why)
@@ -106,7 +106,7 @@ struct ox_kverdict ox_kbatch_check(const struct ox_kbatch *b, const struct ox_kr
 
     struct ox_kbatch stored = *b;
     stored.max_timestamp = -1;
-    struct ox_kverdict v = check_records(b, plain, rules, errors, &stored.max_timestamp);
+    struct ox_kcheck_result v = check_records(b, plain, rules, errors, &stored.max_timestamp);
     if (v.code)
         return v;
     if (rules->append_time >= 0) {

@@ -21,7 +21,7 @@ enum ox_krefusal {
 };
 
 // The outcome of a check. Zeroed memory means accepted.
-struct ox_kverdict {
+struct ox_kcheck_result {
     int16_t code;    // an enum ox_krefusal, or another Kafka error code
     bool of_records; // single records are at fault
     const char *why; // static sentence
@@ -49,16 +49,16 @@ struct ox_krules {
 };
 
 // Checks that `bytes` are exactly one batch of at most bytes_max with the right CRC, and reads its header.
-struct ox_kverdict ox_kbatch_check_frame(struct ox_span bytes, size_t bytes_max, struct ox_kbatch *ret);
+struct ox_kcheck_result ox_kbatch_check_frame(struct ox_span bytes, size_t bytes_max, struct ox_kbatch *ret);
 // Checks the header and every record of a producer's batch. If it is accepted but must be stored in another form (other
 // timestamps, another codec), *ret_rewritten is that form and the caller owns one reference. Records at fault
 // are added to `errors`, which may be NULL. It allocates nothing for a valid record, and may run in a job.
-struct ox_kverdict ox_kbatch_check(const struct ox_kbatch *b, const struct ox_krules *rules, struct ox_inflater *z,
-                                   struct ox_krecord_errors *errors, struct ox_buf *ret_rewritten);
-// A verdict against a whole batch.
-static inline struct ox_kverdict ox_krefuse(enum ox_krefusal code, const char *why)
+struct ox_kcheck_result ox_kbatch_check(const struct ox_kbatch *b, const struct ox_krules *rules, struct ox_inflater *z,
+                                        struct ox_krecord_errors *errors, struct ox_buf *ret_rewritten);
+// A check_result against a whole batch.
+static inline struct ox_kcheck_result ox_krefuse(enum ox_krefusal code, const char *why)
 {
-    return (struct ox_kverdict){.code = (int16_t)code, .why = why};
+    return (struct ox_kcheck_result){.code = (int16_t)code, .why = why};
 }
 
 #endif

@@ -38,9 +38,9 @@ static void fuzz_batch(struct ox_buf bytes)
     OX_CLEANUP(ox_buf_unref)
     struct ox_buf rewritten = {0};
     struct ox_krecord_errors errors = {0};
-    struct ox_kverdict verdict = ox_kbatch_check(&e.batch, &rules, &z, &errors, &rewritten);
-    bool accepted = !verdict.code;
-    OX_ASSERT(accepted ? errors.count == 0 : !verdict.of_records || errors.count > 0);
+    struct ox_kcheck_result check_result = ox_kbatch_check(&e.batch, &rules, &z, &errors, &rewritten);
+    bool accepted = !check_result.code;
+    OX_ASSERT(accepted ? errors.count == 0 : !check_result.of_records || errors.count > 0);
     ox_free(errors.items);
     if (rewritten.len)
         OX_ASSERT(!ox_kbatch_check_frame(ox_span_of_buf(rewritten), SIZE_MAX, &e.batch).code);

@@ -39,12 +39,12 @@ static struct ox_buf sample(enum ox_kcodec codec, struct ox_kbatch *ret)
     return bytes;
 }
 
-static struct ox_kverdict check(const struct ox_kbatch *b, const struct ox_krules *rules)
+static struct ox_kcheck_result check(const struct ox_kbatch *b, const struct ox_krules *rules)
 {
     OX_CLEANUP(ox_inflater_fini)
     struct ox_inflater z = {0};
     struct ox_buf rewritten = {0};
-    struct ox_kverdict v = ox_kbatch_check(b, rules, &z, NULL, &rewritten);
+    struct ox_kcheck_result v = ox_kbatch_check(b, rules, &z, NULL, &rewritten);
     assert_int_equal(rewritten.len, 0);
     return v;
 }
@@ -72,7 +72,7 @@ static void test_each_codec_is_bounded_and_notices_a_cut(void **state)
     }
 }
 
-static void test_verdict_names_the_record(void **state)
+static void test_check_result_names_the_record(void **state)
 {
     (void)state;
     struct ox_kbatch b;
@@ -80,7 +80,7 @@ static void test_verdict_names_the_record(void **state)
     assert_true(bytes.len > 0);
     struct ox_krules rules = lax;
     rules.keyed = true;
-    struct ox_kverdict v = check(&b, &rules);
+    struct ox_kcheck_result v = check(&b, &rules);
     assert_true(v.code == OX_KREFUSAL_INVALID && v.of_records);
     rules.timestamp_max = 8;
     v = check(&b, &rules);
@@ -172,7 +172,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_each_codec_is_bounded_and_notices_a_cut),
-        cmocka_unit_test(test_verdict_names_the_record),
+        cmocka_unit_test(test_check_result_names_the_record),
         cmocka_unit_test(test_rewritten_batch_has_the_topics_codec_and_the_true_maximum),
         cmocka_unit_test(test_marker_round_trip),
         cmocka_unit_test(test_translation_keeps_keys_nulls_headers_and_times),

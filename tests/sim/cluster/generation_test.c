@@ -493,7 +493,7 @@ static void test_a_restore_raises_the_epoch_of_a_bundle_without_a_record(void **
     daemon_of(&t)->restore = &request;
     daemon_of(&t)->take_meta->session_timeout_ms = RIG_SESSION_NS / OX_MS; // as on a server
     AWAIT(t.s, !t.s->entry->process);
-    generation_verdicts_fini(&request.mismatched);
+    generation_findings_fini(&request.mismatched);
     rig_observe(r, r->tree);
     rig_start_all(r);
     ask(&t, "PUT", "persistent/" RIG_NS "/new/subscription/s");

@@ -208,8 +208,8 @@ static void run_restore(struct run *run)
         return;
     run->restore = (struct restore_request){.say = restore_say, .ctx = run};
     if (r->cold_bucket) { // like an automatic restore, it does not suspect that just one bucket comes from a backup
-        generation_verdicts_set(&run->restore.mismatched, "default", GENERATION_AHEAD);
-        generation_verdicts_set(&run->restore.mismatched, "cold", GENERATION_AHEAD);
+        generation_findings_set(&run->restore.mismatched, "default", GENERATION_AHEAD);
+        generation_findings_set(&run->restore.mismatched, "cold", GENERATION_AHEAD);
     }
     run_start_first_broker(run);
     b->process->oxbowd.restore = &run->restore;
@@ -222,7 +222,7 @@ static void run_restore(struct run *run)
     rig_kill(b);
     rig_stop_all(r);
     rig_observe(r, r->tree);
-    generation_verdicts_fini(&run->restore.mismatched);
+    generation_findings_fini(&run->restore.mismatched);
 }
 
 static bool run_is_refused(struct run *run)

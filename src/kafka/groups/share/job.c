@@ -351,9 +351,9 @@ struct share_job *share_job_new(const struct group *g, enum share_verb verb, voi
     return job;
 }
 
-// ---- surveys
+// ---- scans
 
-struct survey {
+struct scan {
     struct share_job job;
     struct ox_kafka_task *task;
     void (*run_rest)(struct ox_kafka_task *t);
@@ -361,14 +361,14 @@ struct survey {
     size_t next;
 };
 
-static void survey_advance(struct ox_op *op)
+static void scan_advance(struct ox_op *op)
 {
-    struct survey *v = CONTAINER_OF(op, struct survey, job.op);
+    struct scan *v = CONTAINER_OF(op, struct scan, job.op);
     struct ox_kafka_task *t = v->task;
     ox_free(v->job.rows.items);
     if (v->next < v->groups.count && ox_state_is_open(t->log)) {
         v->job = (struct share_job){.verb = SHARE_DESCRIBE, .group_id = v->groups.pairs[v->next++].key, .whole = true};
-        ox_op_init(op, t->server->shard->loop, survey_advance, "kafka.share.survey");
+        ox_op_init(op, t->server->shard->loop, scan_advance, "kafka.share.scan");
         t->parked = true;
         share_job_start(t->server, &v->job);
         return;
@@ -380,17 +380,17 @@ static void survey_advance(struct ox_op *op)
     ox_free(v);
 }
 
-void share_survey(struct ox_kafka_task *t, const char *group_id, void (*run_rest)(struct ox_kafka_task *t))
+void share_scan(struct ox_kafka_task *t, const char *group_id, void (*run_rest)(struct ox_kafka_task *t))
 {
     const struct group_table *table = t->log->state;
     const struct group *only = group_id ? group_find(table, group_id) : NULL;
-    struct survey *v = ox_malloc_raw(sizeof *v);
-    *v = (struct survey){.task = t, .run_rest = run_rest};
+    struct scan *v = ox_malloc_raw(sizeof *v);
+    *v = (struct scan){.task = t, .run_rest = run_rest};
     if (only && only->ops->shares)
         ox_kv_add(&v->groups, group_id, "");
     if (!group_id)
         OX_MAP_EACH_OF(&table->groups, const struct group, by_id, g)
             if (g->ops->shares)
                 ox_kv_add(&v->groups, g->r.group_id, "");
-    survey_advance(&v->job.op);
+    scan_advance(&v->job.op);
 }

@@ -97,7 +97,7 @@ static bool model_try(struct model *m, struct ox_partition_append *appends, size
     bool all = true;
     for (size_t i = 0; i < count; i++) {
         all &= rig_wait(&m->w.rig, &appends[i].op) == OX_OK;
-        assert_int_equal(appends[i].verdict.code, 0);
+        assert_int_equal(appends[i].check_result.code, 0);
     }
     return all;
 }

@@ -130,7 +130,7 @@ static inline int64_t world_wait(struct world *w, struct ox_partition_append *a)
 {
     enum ox_err err = rig_wait(&w->rig, &a->op);
     ox_buf_unref(&a->batch);
-    return err == OX_E_INVALID ? -a->verdict.code : a->base_offset;
+    return err == OX_E_INVALID ? -a->check_result.code : a->base_offset;
 }
 
 // Appends a batch, with the result of world_wait.

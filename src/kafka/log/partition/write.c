@@ -79,7 +79,7 @@ static void check_done(struct ox_op *op)
     if (op->err)
         ox_topic_fail(w->partition->pub.topic, op->err);
     else
-        w->caller->verdict = w->check.verdict;
+        w->caller->check_result = w->check.check_result;
     w->stage = WRITE_CHECKED;
     struct ox_link *next = ox_list_next(&w->partition->writes.waiting, &w->link);
     if (!next || WRITE_OF(next)->stage != WRITE_CHECKING || !WRITE_OF(next)->check.is_reported)
@@ -107,16 +107,16 @@ static void write_check(struct write *w)
     w->stage = WRITE_CHECKED;
     w->check.rules = write_rules(w->partition);
     size_t bytes_max = produced ? w->check.rules.bytes_max : w->partition->pub.topic->shard->config.message_bytes_max;
-    a->verdict = ox_kbatch_check_frame(ox_span_of_buf(a->batch), bytes_max, &w->batch);
-    if (a->verdict.code == OX_KREFUSAL_TOO_LARGE && produced)
-        a->verdict.why = write_explain_size(w->partition);
-    if (a->verdict.code || !produced)
+    a->check_result = ox_kbatch_check_frame(ox_span_of_buf(a->batch), bytes_max, &w->batch);
+    if (a->check_result.code == OX_KREFUSAL_TOO_LARGE && produced)
+        a->check_result.why = write_explain_size(w->partition);
+    if (a->check_result.code || !produced)
         return;
     w->check.batch = &w->batch;
     w->check.errors = a->errors;
     ox_op_init(&w->check.op, partition_loop(w->partition), check_done, "partition.check");
     if (ox_validate(partition_feature_of(w->partition->pub.topic->shard)->validator, &w->check))
-        a->verdict = w->check.verdict;
+        a->check_result = w->check.check_result;
     else
         w->stage = WRITE_CHECKING;
 }
@@ -303,13 +303,14 @@ void ox_partition_verified(struct ox_partition_append *a, int16_t code, bool ret
     OX_ASSERT(w->stage == WRITE_VERIFYING);
     w->stage = WRITE_VERIFIED;
     if (code)
-        a->verdict = (struct ox_kverdict){.code = code, .why = "the coordinator has not confirmed the transaction"};
+        a->check_result =
+            (struct ox_kcheck_result){.code = code, .why = "the coordinator has not confirmed the transaction"};
     if (code && retriable)
         write_reserve_sequence(w);
     writes_pump(w->partition);
 }
 
-static struct ox_kverdict write_check_order(struct write *w)
+static struct ox_kcheck_result write_check_order(struct write *w)
 {
     const struct ox_kbatch *b = &w->batch;
     if (b->producer_id >= 0)
@@ -319,12 +320,12 @@ static struct ox_kverdict write_check_order(struct write *w)
     if (w->caller->may_overtake && b->producer_id >= 0 && w->after.epoch < 0 && b->base_sequence > 0)
         return ox_krefuse(OX_KREFUSAL_RETRY, "an earlier batch of this producer may have to be sent again first");
     if (w->caller->origin != OX_FROM_MIRROR)
-        return b->producer_id >= 0 ? kproducer_check(&w->after, b) : (struct ox_kverdict){0};
+        return b->producer_id >= 0 ? kproducer_check(&w->after, b) : (struct ox_kcheck_result){0};
     int64_t next = writes_next_offset(w->partition);
     if (w->caller->follows != next || b->base_offset < next || b->base_offset > INT64_MAX / 2 ||
         b->last_offset_delta < 0 || b->last_offset_delta == INT32_MAX)
         return ox_krefuse(OX_KREFUSAL_INVALID, "the offsets of the batch do not follow the end of the log");
-    return (struct ox_kverdict){0};
+    return (struct ox_kcheck_result){0};
 }
 
 static void write_admit(struct write *w)
@@ -336,11 +337,11 @@ static void write_admit(struct write *w)
         return;
     if (a->from_zero)
         write_reserve_sequence(w);
-    struct ox_kverdict verdict = write_check_order(w);
-    if (verdict.code == OX_KREFUSAL_SEQUENCE && write_join_original(w))
+    struct ox_kcheck_result check_result = write_check_order(w);
+    if (check_result.code == OX_KREFUSAL_SEQUENCE && write_join_original(w))
         return;
-    if (verdict.code) {
-        a->verdict = verdict;
+    if (check_result.code) {
+        a->check_result = check_result;
         write_refuse(w, OX_E_INVALID);
     } else if (write_needs_verification(w)) {
         w->stage = WRITE_VERIFYING;
@@ -360,7 +361,7 @@ static void write_admit(struct write *w)
 static enum ox_err write_refused_by(const struct write *w)
 {
     struct ox_topic *t = w->partition->pub.topic;
-    enum ox_err err = w->caller->verdict.code ? OX_E_INVALID : ox_topic_append_check(t);
+    enum ox_err err = w->caller->check_result.code ? OX_E_INVALID : ox_topic_append_check(t);
     if (w->batch.attributes & OX_KBATCH_CONTROL && err == OX_E_NO_SPACE && ox_ml_is_at_limit(t->ml) && !t->ml->full)
         return OX_OK; // an open transaction would hold consumers back, also in other partitions
     if (w->batch.attributes & OX_KBATCH_CONTROL)
@@ -378,7 +379,7 @@ static void write_refuse_read_only(struct write *w)
     bool needed = w->caller->origin == OX_FROM_REGISTRY ||
                   writes_producer(w->partition, w->batch.producer_id).transaction_start >= 0;
     if (produced)
-        w->caller->verdict = ox_krefuse(OX_KREFUSAL_POLICY, OX_MIRRORED_TEXT);
+        w->caller->check_result = ox_krefuse(OX_KREFUSAL_POLICY, OX_MIRRORED_TEXT);
     write_refuse(w, produced ? OX_E_INVALID : needed ? OX_E_TOPIC_FENCED : OX_OK);
 }
 
@@ -392,7 +393,7 @@ static bool write_yields(struct write *w)
     }
     enum ox_err err = w->caller->origin == OX_FROM_PRODUCER ? ox_guard_check_write(p->pub.topic) : OX_OK;
     if (err == OX_E_NOT_ALLOWED)
-        w->caller->verdict = ox_krefuse(OX_KREFUSAL_POLICY, OX_GUARDED_WRITE_TEXT);
+        w->caller->check_result = ox_krefuse(OX_KREFUSAL_POLICY, OX_GUARDED_WRITE_TEXT);
     if (err && err != OX_E_TOPIC_FENCED)
         write_refuse(w, err == OX_E_NOT_ALLOWED ? OX_E_INVALID : err);
     return err != OX_OK;
@@ -417,7 +418,7 @@ static void write_advance(struct write *w)
     if (w->check.rewritten.len)
         OX_ASSERT(ox_kbatch_parse(ox_span_of_buf(w->check.rewritten), &w->batch) == OX_OK);
     enum ox_err err = write_refused_by(w);
-    bool may_repeat = w->caller->origin == OX_FROM_PRODUCER && !w->caller->verdict.code && w->batch.producer_id >= 0;
+    bool may_repeat = w->caller->origin == OX_FROM_PRODUCER && !w->caller->check_result.code && w->batch.producer_id >= 0;
     if (err && may_repeat && partition_is_open(w->partition) && write_join_original(w))
         return; // a refusal would tell the producer that the batch is not stored
     if ((err == OX_E_NO_SPACE || err == OX_E_QUOTA_HOLD) && w->caller->origin == OX_FROM_PRODUCER)
@@ -467,7 +468,7 @@ void ox_partition_append(struct ox_partition *pub, struct ox_partition_append *a
     ox_topic_hold(pub->topic);
     p->used_ns = shard_turn_ns(pub->topic->shard);
     if (a->request && a->request == p->writes.last_request) {
-        a->verdict = ox_krefuse(OX_KREFUSAL_INVALID, "the request has more than one batch for this partition");
+        a->check_result = ox_krefuse(OX_KREFUSAL_INVALID, "the request has more than one batch for this partition");
         write_answer(w, OX_E_INVALID, -1, -1);
         return;
     }

@@ -22,7 +22,7 @@ static bool kproducer_reuses_sequence(const struct ox_partition_producer *info, 
     return b->attributes & OX_KBATCH_TRANSACTIONAL && behind < INT32_MAX / 2;
 }
 
-struct ox_kverdict kproducer_check(const struct ox_partition_producer *info, const struct ox_kbatch *b)
+struct ox_kcheck_result kproducer_check(const struct ox_partition_producer *info, const struct ox_kbatch *b)
 {
     struct ox_kmarker marker;
     if (b->producer_epoch < info->epoch)
@@ -30,7 +30,7 @@ struct ox_kverdict kproducer_check(const struct ox_partition_producer *info, con
     if (ox_kmarker_parse(b, &marker)) {
         if (marker.coordinator_epoch < info->coordinator_epoch)
             return ox_krefuse(OX_KREFUSAL_COORDINATOR_EPOCH, "a newer transaction coordinator has written a marker");
-        return (struct ox_kverdict){0};
+        return (struct ox_kcheck_result){0};
     }
     if (kproducer_reuses_sequence(info, b))
         return ox_krefuse(OX_KREFUSAL_PRODUCER_ID, "an earlier transaction has used this sequence number: "
@@ -40,7 +40,7 @@ struct ox_kverdict kproducer_check(const struct ox_partition_producer *info, con
         return ox_krefuse(OX_KREFUSAL_SEQUENCE, "the sequence number does not follow the producer's last batch");
     if (info->transaction_start >= 0 && !(b->attributes & OX_KBATCH_TRANSACTIONAL))
         return ox_krefuse(OX_KREFUSAL_TRANSACTION_STATE, "the producer has an open transaction in this partition");
-    return (struct ox_kverdict){0};
+    return (struct ox_kcheck_result){0};
 }
 
 void kproducer_advance(struct ox_partition_producer *info, const struct ox_kbatch *b)

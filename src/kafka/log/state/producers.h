@@ -75,7 +75,7 @@ bool kproducer_is_inherited(const struct kproducer *p);
 // What is assumed of a producer that the partition does not know. Any sequence number may follow.
 struct ox_partition_producer kproducer_unknown(int64_t id);
 // Whether the batch or marker may follow what `info` describes.
-struct ox_kverdict kproducer_check(const struct ox_partition_producer *info, const struct ox_kbatch *b);
+struct ox_kcheck_result kproducer_check(const struct ox_partition_producer *info, const struct ox_kbatch *b);
 // Updates `info` for a batch or marker that has its offset.
 void kproducer_advance(struct ox_partition_producer *info, const struct ox_kbatch *b);
 // The stored batch that b repeats, or NULL.

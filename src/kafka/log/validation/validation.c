@@ -34,12 +34,12 @@ static bool validation_recompresses(const struct ox_validation *v)
     return v->rules.codec >= 0 && v->rules.codec != (v->batch->attributes & OX_KBATCH_CODEC);
 }
 
-// False if the records need more than plain_bytes, and the verdict therefore means nothing.
+// False if the records need more than plain_bytes, and the result therefore means nothing.
 static bool validation_try(struct ox_validation *v, struct ox_inflater *z, size_t plain_bytes)
 {
     v->rules.plain_bytes_max = OX_MIN(plain_bytes, OX_KBATCH_PLAIN_BYTES_MAX);
-    v->verdict = ox_kbatch_check(v->batch, &v->rules, z, v->errors, &v->rewritten);
-    return v->verdict.code != OX_KREFUSAL_TOO_LARGE || v->rules.plain_bytes_max == OX_KBATCH_PLAIN_BYTES_MAX;
+    v->check_result = ox_kbatch_check(v->batch, &v->rules, z, v->errors, &v->rewritten);
+    return v->check_result.code != OX_KREFUSAL_TOO_LARGE || v->rules.plain_bytes_max == OX_KBATCH_PLAIN_BYTES_MAX;
 }
 
 static bool validation_decode(struct ox_decoding *d, size_t *budget)
@@ -53,7 +53,7 @@ static bool validation_decode(struct ox_decoding *d, size_t *budget)
     struct ox_inflater *z = d->on_loop ? &v->validator->inflater : &own;
     bool is_done = validation_try(v, z, *budget);
     if (is_compressed)
-        *budget -= v->verdict.code ? v->rules.plain_bytes_max : z->plain.len;
+        *budget -= v->check_result.code ? v->rules.plain_bytes_max : z->plain.len;
     return is_done;
 }
 

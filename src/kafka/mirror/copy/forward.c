@@ -371,17 +371,17 @@ static bool forward_offer(struct forward *f)
 }
 
 // The reason that a batch must not go to the source, whatever the state of the copy.
-static struct ox_kverdict forward_check(struct forward *f)
+static struct ox_kcheck_result forward_check(struct forward *f)
 {
     const struct mirror *mirror = f->copy->worker->mirror;
     const struct ox_shard *shard = mirror->all->shard;
-    struct ox_kverdict verdict =
+    struct ox_kcheck_result verdict =
         ox_kbatch_check_frame(ox_span_of_buf(f->client->batch), shard->config.message_bytes_max, &f->batch);
     int64_t id = f->batch.producer_id;
     if (verdict.code)
         return verdict;
     if (mirror->plan.logs_in && !ox_auth_authorizes(shard->auth))
-        return (struct ox_kverdict){.code = OX_KAFKA_TOPIC_AUTHORIZATION_FAILED, .why = MIRROR_UNAUTHORIZED_TEXT};
+        return (struct ox_kcheck_result){.code = OX_KAFKA_TOPIC_AUTHORIZATION_FAILED, .why = MIRROR_UNAUTHORIZED_TEXT};
     if (id >= 0 && id < mirror->plan.homes.old_producer_ids && !forward_is_transactional(f))
         return ox_krefuse(OX_KREFUSAL_POLICY, "the source could mistake this producer for one of its own, because its "
                                               "id is from an earlier release of Oxbow: restart the producer");

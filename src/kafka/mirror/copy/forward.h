@@ -25,13 +25,13 @@ struct forward {
     struct sender *sender; // while it is QUEUED
     unsigned lane;         // of that sender
     enum forward_state state;
-    struct ox_kbatch batch;     // the header, with the source's base offset once it is ANSWERED
-    struct ox_kverdict verdict; // why it must not go to the source
-    int64_t alias;              // its producer id at the source, once it is QUEUED
-    int64_t taken_ms;           // from the client
-    int64_t gap_end;            // the source's end at a later time, if the batch before it is missing; else 0
-    int64_t append_time;        // from the source
-    uint64_t arrivals;          // how many batches the copy had received when this one was queued
+    struct ox_kbatch batch;          // the header, with the source's base offset once it is ANSWERED
+    struct ox_kcheck_result verdict; // why it must not go to the source
+    int64_t alias;                   // its producer id at the source, once it is QUEUED
+    int64_t taken_ms;                // from the client
+    int64_t gap_end;                 // the source's end at a later time, if the batch before it is missing; else 0
+    int64_t append_time;             // from the source
+    uint64_t arrivals;               // how many batches the copy had received when this one was queued
     struct ox_timer deadline;
     struct ox_partition_watch watch; // while it has a client
 };

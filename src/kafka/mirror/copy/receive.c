@@ -20,12 +20,12 @@ static void append_failed(struct copy *c, const struct ox_partition_append *a)
     OX_CLEANUP(ox_str_fini)
     struct ox_str why = {0};
     ox_str_addf(&why, "cannot store the batch at offset %lld: ", (long long)a->follows);
-    c->fetch.oversized = a->verdict.code == OX_KREFUSAL_TOO_LARGE;
+    c->fetch.oversized = a->check_result.code == OX_KREFUSAL_TOO_LARGE;
     if (c->fetch.oversized) {
         ox_str_addf(&why, "it has %zu bytes", a->batch.len);
         mirror_explain_size(c->worker->all, (int64_t)a->batch.len, &why);
     } else {
-        ox_str_adds(&why, a->verdict.code ? a->verdict.why : ox_err_text(a->op.err));
+        ox_str_adds(&why, a->check_result.code ? a->check_result.why : ox_err_text(a->op.err));
     }
     copy_trouble(c, why.data);
 }

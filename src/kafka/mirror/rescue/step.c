@@ -234,14 +234,14 @@ static const char *sender_find_common(const struct ox_kafka_topic *own, const st
 static void step_note_refusal(struct step *v)
 {
     const struct gather *g = &v->gather;
-    const struct ox_kverdict *verdict = &v->append.verdict;
+    const struct ox_kcheck_result *check_result = &v->append.check_result;
     if (g->batch.count > 1)
         json_object_set_new(v->carried, "batchBytes", json_integer((json_int_t)g->plain.len / 2));
     else
         step_explain(v, ox_asprintf("topic %s refuses the next record, which has %zu bytes: %s. Change that, or name "
                                     "another topic with --to",
                                     v->target.name, g->plain.len,
-                                    verdict->code ? verdict->why : "it exceeds the largest entry of the storage"));
+                                    check_result->code ? check_result->why : "it exceeds the largest entry of the storage"));
 }
 
 static ox_step step_appended(struct ox_seq *s)

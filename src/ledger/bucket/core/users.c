@@ -11,7 +11,7 @@
 #define DEAD_NS (2 * BP_BEAT_NS + OX_SEC) // of silence
 #define GRACE_NS (BP_BEAT_NS + OX_SEC)    // for a process to answer or to end; a later beat shows that it goes on
 
-struct survey {
+struct monitor {
     struct bp_job job;
     struct ox_place_users *op;
     bool waits;
@@ -23,7 +23,7 @@ struct survey {
     struct ox_meta_watch watch;
 };
 
-static ox_step survey_read(struct ox_seq *s);
+static ox_step monitor_read(struct ox_seq *s);
 
 static void users_add(struct ox_place_users *users, const struct bp_process *process)
 {
@@ -36,9 +36,9 @@ static void users_add(struct ox_place_users *users, const struct bp_process *pro
 }
 
 // A process without heartbeats shows in its claim, in its takeover, or in the beats of its peers.
-static ox_step survey_report(struct ox_seq *s)
+static ox_step monitor_report(struct ox_seq *s)
 {
-    struct survey *v = bp_job_of(s);
+    struct monitor *v = bp_job_of(s);
     struct bp_place *p = v->job.place;
     const struct bp_beat *newest = bp_roster_find_newest(p);
     bool current = newest && newest->takeover >= v->marks.takeover;
@@ -60,17 +60,17 @@ static ox_step survey_report(struct ox_seq *s)
     return OX_FINISH(s, OX_OK);
 }
 
-static ox_step survey_read_marks(struct ox_seq *s)
+static ox_step monitor_read_marks(struct ox_seq *s)
 {
-    struct survey *v = bp_job_of(s);
+    struct monitor *v = bp_job_of(s);
     v->marks.traffic = OX_BUCKET_READ;
     ox_seq_bind(s, &v->marks.op, "bucket.users.marks");
     bp_marks_read(v->job.place, &v->marks);
-    return OX_THEN(s, survey_report);
+    return OX_THEN(s, monitor_report);
 }
 
 // A start need not wait for its predecessor, nor for a process that an earlier start has found dead.
-static bool survey_awaits(const struct survey *v, const struct bp_process *process)
+static bool monitor_awaits(const struct monitor *v, const struct bp_process *process)
 {
     const struct bp_place *p = v->job.place;
     const struct bp_beat *beat = &process->beat, *newest = bp_roster_find_newest(p);
@@ -80,17 +80,17 @@ static bool survey_awaits(const struct survey *v, const struct bp_process *proce
 }
 
 // The awaited process that was heard last, or NULL.
-static const struct bp_process *survey_find_awaited(const struct survey *v)
+static const struct bp_process *monitor_find_awaited(const struct monitor *v)
 {
     const struct bp_roster *roster = &v->job.place->roster;
     const struct bp_process *last = NULL;
     for (size_t i = 0; i < roster->count; i++)
-        if (survey_awaits(v, &roster->items[i]) && (!last || roster->items[i].heard_ns > last->heard_ns))
+        if (monitor_awaits(v, &roster->items[i]) && (!last || roster->items[i].heard_ns > last->heard_ns))
             last = &roster->items[i];
     return last;
 }
 
-static ox_step survey_refuse(struct survey *v, const struct bp_beat *beat)
+static ox_step monitor_refuse(struct monitor *v, const struct bp_beat *beat)
 {
     struct bp_roster *roster = &v->job.place->roster;
     ox_free(roster->why);
@@ -102,88 +102,89 @@ static ox_step survey_refuse(struct survey *v, const struct bp_beat *beat)
     return OX_FINISH(&v->job.seq, OX_E_LOCKED);
 }
 
-static void survey_woken(struct ox_meta_watch *w, enum ox_meta_event event)
+static void monitor_woken(struct ox_meta_watch *w, enum ox_meta_event event)
 {
     (void)event;
-    ox_seq_wake(&CONTAINER_OF(w, struct survey, watch)->job.seq, OX_OK);
+    ox_seq_wake(&CONTAINER_OF(w, struct monitor, watch)->job.seq, OX_OK);
 }
 
-static ox_step survey_call(struct ox_seq *s)
+static ox_step monitor_call(struct ox_seq *s)
 {
-    struct survey *v = bp_job_of(s);
+    struct monitor *v = bp_job_of(s);
     struct bp_place *p = v->job.place;
     OX_CLEANUP(ox_free_ptr)
     char *path = ox_asprintf(BP_ROLL_CALL_PATH, p->root);
-    v->watch.fired = survey_woken;
+    v->watch.fired = monitor_woken;
     ox_meta_watch(p->meta, &v->watch, path);
     ox_seq_bind(s, &v->call.op, "bucket.users.call");
     ox_meta_update(p->meta, &v->call, path, bp_roll_call_open);
-    return OX_THEN(s, survey_read);
+    return OX_THEN(s, monitor_read);
 }
 
-static ox_step survey_judge(struct ox_seq *s)
+static ox_step monitor_judge(struct ox_seq *s)
 {
-    struct survey *v = bp_job_of(s);
-    const struct bp_process *awaited = survey_find_awaited(v);
+    struct monitor *v = bp_job_of(s);
+    const struct bp_process *awaited = monitor_find_awaited(v);
     if (!awaited)
-        return OX_GOTO(s, survey_read_marks);
+        return OX_GOTO(s, monitor_read_marks);
     if (v->op->roll_call && !v->watch.fired)
-        return OX_GOTO(s, survey_call);
+        return OX_GOTO(s, monitor_call);
     if (v->grace_end_ns == 0)
         v->grace_end_ns = ox_now_ns(s->loop) + GRACE_NS;
     if (awaited->heard_ns > v->grace_end_ns)
-        return survey_refuse(v, &awaited->beat);
-    return OX_SLEEP(s, BP_ROSTER_POLL_NS, survey_read);
+        return monitor_refuse(v, &awaited->beat);
+    return OX_SLEEP(s, BP_ROSTER_POLL_NS, monitor_read);
 }
 
 // A higher version that is open again shows nothing: two brokers may be starting on the same copy.
-static ox_step survey_answer_read(struct ox_seq *s)
+static ox_step monitor_answer_read(struct ox_seq *s)
 {
-    struct survey *v = bp_job_of(s);
+    struct monitor *v = bp_job_of(s);
     bool answered = v->get.stat.version > v->call.stat.version && !bp_roll_call_is_open(v->get.value);
     ox_buf_unref(&v->get.value);
     v->job.place->heartbeat.answered = answered;
-    return answered ? OX_GOTO(s, survey_read_marks) : OX_GOTO(s, survey_judge);
+    return answered ? OX_GOTO(s, monitor_read_marks) : OX_GOTO(s, monitor_judge);
 }
 
-static ox_step survey_read_answer(struct ox_seq *s)
+static ox_step monitor_read_answer(struct ox_seq *s)
 {
-    struct survey *v = bp_job_of(s);
+    struct monitor *v = bp_job_of(s);
     ox_seq_bind(s, &v->get.op, "bucket.users.answer");
     ox_meta_getf(v->job.place->meta, &v->get, BP_ROLL_CALL_PATH, v->job.place->root);
-    return OX_THEN(s, survey_answer_read);
+    return OX_THEN(s, monitor_answer_read);
 }
 
-static ox_step survey_read(struct ox_seq *s)
+static ox_step monitor_read(struct ox_seq *s)
 {
-    struct survey *v = bp_job_of(s);
+    struct monitor *v = bp_job_of(s);
     ox_seq_bind(s, &v->read, "bucket.users.roster");
     bp_roster_read(v->job.place, &v->read);
-    return v->watch.fired ? OX_THEN(s, survey_read_answer) : OX_THEN(s, survey_judge);
+    return v->watch.fired ? OX_THEN(s, monitor_read_answer) : OX_THEN(s, monitor_judge);
 }
 
-static void survey_fini(struct bp_job *job)
+static void monitor_fini(struct bp_job *job)
 {
-    struct survey *v = CONTAINER_OF(job, struct survey, job);
+    struct monitor *v = CONTAINER_OF(job, struct monitor, job);
     if (v->watch.fired)
         ox_meta_unwatch(&v->watch);
 }
 
-static void survey_start(struct bp_place *p, struct ox_place_users *op, bool waits)
+static void monitor_start(struct bp_place *p, struct ox_place_users *op, bool waits)
 {
     bool needless = !bp_heartbeat_describe(p) && op->roll_call; // nobody would answer in this kind of store
-    struct survey *v = bp_job_start(p, sizeof *v, &op->op, "bucket.users", needless ? ox_seq_end : survey_read, survey_fini);
+    struct monitor *v =
+        bp_job_start(p, sizeof *v, &op->op, "bucket.users", needless ? ox_seq_end : monitor_read, monitor_fini);
     v->op = op;
     v->waits = waits;
 }
 
 void bp_users(struct ox_place *place, struct ox_place_users *op)
 {
-    survey_start(bp_place_of(place), op, op->roll_call);
+    monitor_start(bp_place_of(place), op, op->roll_call);
 }
 
 void bp_users_await_none(struct bp_place *p, struct ox_place_users *op)
 {
     OX_ASSERT(!op->roll_call);
-    survey_start(p, op, true);
+    monitor_start(p, op, true);
 }

@@ -39,7 +39,7 @@ static const struct probe_kind {
                    {"c/", true},
                    {"j/", true}};
 
-struct survey {
+struct inspection {
     struct bp_job job;
     char *why; // NULL unless the prefix is empty
     struct ox_bucket_call call;
@@ -71,7 +71,7 @@ static ox_step probe_put(struct ox_seq *s);
 
 static ox_step probe_delete(struct ox_seq *s)
 {
-    struct survey *v = bp_job_of(s);
+    struct inspection *v = bp_job_of(s);
     ox_seq_bind(s, &v->call.op, "bucket.lifecycle.delete");
     ox_bucket_delete(v->job.place->bucket, &v->call);
     return OX_THEN(s, probe_put);
@@ -80,7 +80,7 @@ static ox_step probe_delete(struct ox_seq *s)
 // A server may tell of an expiry only when the object is read.
 static ox_step probe_get(struct ox_seq *s)
 {
-    struct survey *v = bp_job_of(s);
+    struct inspection *v = bp_job_of(s);
     ox_buf_unref(&v->zeros);
     ox_seq_bind(s, &v->call.op, "bucket.lifecycle.read");
     ox_bucket_get(v->job.place->bucket, &v->call, 0, 1);
@@ -89,7 +89,7 @@ static ox_step probe_get(struct ox_seq *s)
 
 static ox_step probe_put(struct ox_seq *s)
 {
-    struct survey *v = bp_job_of(s);
+    struct inspection *v = bp_job_of(s);
     struct bp_place *p = v->job.place;
     OX_CLEANUP(ox_free_ptr)
     char *expiry = expiry_dup(p);
@@ -115,7 +115,7 @@ static ox_step probe_put(struct ox_seq *s)
 // The warning ends only if no other call has seen an expiry in the meantime.
 static ox_step sample_get(struct ox_seq *s)
 {
-    struct survey *v = bp_job_of(s);
+    struct inspection *v = bp_job_of(s);
     if (s->err != OX_OK && s->err != OX_E_NOT_FOUND && s->err != OX_E_END_OF_FILE)
         return OX_FINISH(s, s->err);
     if (v->next == 1) {
@@ -140,7 +140,7 @@ static ox_step sample_get(struct ox_seq *s)
 
 static ox_step sample_choose(struct ox_seq *s)
 {
-    struct survey *v = bp_job_of(s);
+    struct inspection *v = bp_job_of(s);
     const struct ox_bucket_object *largest = NULL;
     for (size_t i = 0; i < v->call.object_count; i++)
         if (!largest || v->call.objects[i].bytes > largest->bytes)
@@ -151,9 +151,9 @@ static ox_step sample_choose(struct ox_seq *s)
 
 // ---- both
 
-static ox_step survey_objects(struct ox_seq *s)
+static ox_step inspection_objects(struct ox_seq *s)
 {
-    struct survey *v = bp_job_of(s);
+    struct inspection *v = bp_job_of(s);
     struct bp_place *p = v->job.place;
     if (v->why)
         return OX_GOTO(s, probe_put);
@@ -167,11 +167,11 @@ static ox_step survey_objects(struct ox_seq *s)
     return OX_THEN(s, sample_choose);
 }
 
-static ox_step survey_versioning_read(struct ox_seq *s)
+static ox_step inspection_versioning_read(struct ox_seq *s)
 {
-    struct survey *v = bp_job_of(s);
+    struct inspection *v = bp_job_of(s);
     v->job.place->never_versioned = v->call.signs.never_versioned;
-    return OX_GOTO(s, survey_objects);
+    return OX_GOTO(s, inspection_objects);
 }
 
 // The request takes a permission that a broker need not have, so it is left out once a put has shown no version.
@@ -181,56 +181,56 @@ static bool place_may_have_versions(const struct bp_place *p)
     return p->bucket->shows_versioning && (!has_put || ox_bucket_retry_seen(p->bucket)->versioned);
 }
 
-static ox_step survey_rules_read(struct ox_seq *s)
+static ox_step inspection_rules_read(struct ox_seq *s)
 {
-    struct survey *v = bp_job_of(s);
+    struct inspection *v = bp_job_of(s);
     struct bp_place *p = v->job.place;
     p->rules = v->call.signs;
     if (!place_may_have_versions(p)) {
         p->never_versioned = false;
-        return OX_GOTO(s, survey_objects);
+        return OX_GOTO(s, inspection_objects);
     }
     ox_seq_bind(s, &v->call.op, "bucket.lifecycle.versioning");
     ox_bucket_get_versioning(p->bucket, &v->call);
-    return OX_THEN(s, survey_versioning_read);
+    return OX_THEN(s, inspection_versioning_read);
 }
 
-static ox_step survey_read_rules(struct ox_seq *s)
+static ox_step inspection_read_rules(struct ox_seq *s)
 {
-    struct survey *v = bp_job_of(s);
+    struct inspection *v = bp_job_of(s);
     if (!v->job.place->bucket->has_rules)
-        return OX_GOTO(s, survey_rules_read);
+        return OX_GOTO(s, inspection_rules_read);
     ox_seq_bind(s, &v->call.op, "bucket.lifecycle.rules");
     ox_bucket_get_rules(v->job.place->bucket, &v->call, BEGINNINGS);
-    return OX_THEN(s, survey_rules_read);
+    return OX_THEN(s, inspection_rules_read);
 }
 
-static ox_step survey_begin(struct ox_seq *s)
+static ox_step inspection_begin(struct ox_seq *s)
 {
-    struct survey *v = bp_job_of(s);
+    struct inspection *v = bp_job_of(s);
     v->call = (struct ox_bucket_call){.traffic = OX_BUCKET_READ, .key = BP_IDENTITY_KEY};
     if (!v->job.place->bucket->shows_soft_delete)
-        return OX_GOTO(s, survey_read_rules);
+        return OX_GOTO(s, inspection_read_rules);
     ox_seq_bind(s, &v->call.op, "bucket.lifecycle.soft_delete");
     ox_bucket_get_soft_delete(v->job.place->bucket, &v->call);
-    return OX_WAIT(s, survey_read_rules);
+    return OX_WAIT(s, inspection_read_rules);
 }
 
 // Where the bucket's settings cannot be read, only the answers to a put and a delete show what it keeps.
-static ox_step survey_try_deletion(struct ox_seq *s)
+static ox_step inspection_try_deletion(struct ox_seq *s)
 {
-    struct survey *v = bp_job_of(s);
+    struct inspection *v = bp_job_of(s);
     struct ox_bucket *bucket = v->job.place->bucket;
     if (bucket->has_rules || !bucket->is_external)
-        return OX_GOTO(s, survey_begin);
+        return OX_GOTO(s, inspection_begin);
     ox_seq_bind(s, &v->call.op, "bucket.lifecycle.check");
     ox_bucket_check(bucket, &v->call.op, &v->check_why);
-    return OX_THEN(s, survey_begin);
+    return OX_THEN(s, inspection_begin);
 }
 
-static void survey_fini(struct bp_job *job)
+static void inspection_fini(struct bp_job *job)
 {
-    struct survey *v = CONTAINER_OF(job, struct survey, job);
+    struct inspection *v = CONTAINER_OF(job, struct inspection, job);
     if (v->why)
         snprintf(v->why, OX_BUCKET_PLACE_WHY_BYTES, "%s", v->call.why);
     ox_bucket_call_fini(&v->call);
@@ -238,20 +238,20 @@ static void survey_fini(struct bp_job *job)
     ox_buf_unref(&v->zeros);
 }
 
-static struct survey *survey_start(struct bp_place *p, struct ox_op *op, ox_step_fn first)
+static struct inspection *inspection_start(struct bp_place *p, struct ox_op *op, ox_step_fn first)
 {
-    return bp_job_start(p, sizeof(struct survey), op, "bucket.lifecycle", first, survey_fini);
+    return bp_job_start(p, sizeof(struct inspection), op, "bucket.lifecycle", first, inspection_fini);
 }
 
 void bp_lifecycle_admit(struct bp_place *p, struct ox_op *op, char why[OX_BUCKET_PLACE_WHY_BYTES])
 {
-    survey_start(p, op, survey_begin)->why = why;
+    inspection_start(p, op, inspection_begin)->why = why;
 }
 
 void ox_bucket_place_check_lifecycle(struct ox_place *place, struct ox_op *op)
 {
     OX_ASSERT(ox_bucket_place_has_lifecycle(place));
-    (void)survey_start(bp_place_of(place), op, survey_try_deletion);
+    (void)inspection_start(bp_place_of(place), op, inspection_try_deletion);
 }
 
 // ---- warnings
@@ -327,11 +327,11 @@ char *ox_bucket_place_warning_dup(struct ox_place *place)
 
 struct watch {
     struct bp_job job;
-    struct ox_op survey;
+    struct ox_op inspection;
     bool has_warned; // that the rules are hidden
 };
 
-static ox_step watch_survey(struct ox_seq *s);
+static ox_step watch_inspection(struct ox_seq *s);
 
 static ox_step watch_report(struct ox_seq *s)
 {
@@ -348,21 +348,21 @@ static ox_step watch_report(struct ox_seq *s)
     char *warning = ox_bucket_place_warning_dup(&p->place);
     if (warning)
         ox_warn(s->loop->log, "bucket.place.warning", "place=%s why=" OX_LOG_Q, p->place.name, warning);
-    return OX_PARK(s, &p->sleepers, WATCH_INTERVAL_NS, watch_survey);
+    return OX_PARK(s, &p->sleepers, WATCH_INTERVAL_NS, watch_inspection);
 }
 
-static ox_step watch_survey(struct ox_seq *s)
+static ox_step watch_inspection(struct ox_seq *s)
 {
     struct watch *w = bp_job_of(s);
     if (bp_stopping(w->job.place))
         return OX_FINISH(s, OX_E_SHUTDOWN);
-    ox_seq_bind(s, &w->survey, "bucket.lifecycle.survey");
-    (void)survey_start(w->job.place, &w->survey, survey_begin);
+    ox_seq_bind(s, &w->inspection, "bucket.lifecycle.inspection");
+    (void)inspection_start(w->job.place, &w->inspection, inspection_begin);
     return OX_WAIT(s, watch_report);
 }
 
 void bp_lifecycle_watch(struct bp_place *p)
 {
     if (place_is_watched(p))
-        (void)bp_job_start(p, sizeof(struct watch), NULL, "bucket.lifecycle.watch", watch_survey, NULL);
+        (void)bp_job_start(p, sizeof(struct watch), NULL, "bucket.lifecycle.watch", watch_inspection, NULL);
 }

@@ -33,8 +33,8 @@ struct bundle_load {
 };
 #define LOADS_EACH(loads, load) OX_MAP_EACH_OF(loads, struct bundle_load, by_key, load)
 
-// What a census depends on in a broker. While this stays the same for all of them, most cycles need no census.
-struct census_mark {
+// What an inventory depends on in a broker. While this stays the same for all of them, most cycles need no inventory.
+struct inventory_mark {
     char *broker;
     size_t bundles, busy_topics;
     double topics;
@@ -52,8 +52,8 @@ struct ox_balancer {
     struct ox_seq seq; // opening
     struct ox_op step, *caller;
     size_t next_input;
-    bool closing; // it waits for the report, the censuses and the action in flight
-    size_t censuses;
+    bool closing; // it waits for the report, the inventories and the action in flight
+    size_t inventories;
 
     struct {
         struct ox_timer timer;
@@ -71,9 +71,9 @@ struct ox_balancer {
 
     struct {
         struct ox_balancer_plan op;
-        struct census_mark *marks; // at the last cycle
+        struct inventory_mark *marks; // at the last cycle
         size_t mark_count;
-        unsigned skipped; // cycles since the last census
+        unsigned skipped; // cycles since the last inventory
     } cycle;
 
     struct {

@@ -131,7 +131,7 @@ void ox_balancer_configure(struct ox_balancer *b, const struct ox_balance_settin
 
 void balancer_check_idle(struct ox_balancer *b)
 {
-    if (!b->closing || ox_op_pending(&b->report.put.op) || ox_op_pending(&b->request.op) || b->censuses > 0 ||
+    if (!b->closing || ox_op_pending(&b->report.put.op) || ox_op_pending(&b->request.op) || b->inventories > 0 ||
         ox_op_pending(&b->cycle.op.op))
         return;
     for (size_t i = 0; i < INPUT_COUNT; i++) {

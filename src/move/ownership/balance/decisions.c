@@ -8,7 +8,7 @@
 #include "move/ownership/balance/shed.h"
 #include "move/ownership/balance/zone.h"
 
-#define CENSUS_CYCLES \
+#define INVENTORY_CYCLES \
     10U // between two listings of all topics, while the shares are even and no broker reports a change
 
 // False unless the range is a current bundle that is being served.
@@ -236,7 +236,7 @@ struct ox_balance_plan *decisions_plan_load(struct ox_balancer *b)
 static void shed_decide(struct ox_balancer *b, const struct ox_balance_plan *plan)
 {
     size_t moves = plan ? plan->proposal.moves.count : 0;
-    if (plan && plan_is_by_census(plan)) {
+    if (plan && plan_is_by_inventory(plan)) {
         if (ox_balancer_apply(b, plan) == OX_OK)
             ox_info(b->shard->log, "balancer.sharing", "moves=%zu reason=%s", moves, reason_name(plan->decision));
         b->shed_hits = 0;
@@ -263,10 +263,10 @@ static void shed_planned(struct ox_op *op)
     balancer_check_idle(b);
 }
 
-static bool marks_have(const struct ox_balancer *b, const struct census_mark *mark)
+static bool marks_have(const struct ox_balancer *b, const struct inventory_mark *mark)
 {
     for (size_t i = 0; i < b->cycle.mark_count; i++) {
-        const struct census_mark *m = &b->cycle.marks[i];
+        const struct inventory_mark *m = &b->cycle.marks[i];
         if (strcmp(m->broker, mark->broker) == 0)
             return m->bundles == mark->bundles && m->busy_topics == mark->busy_topics && m->topics == mark->topics &&
                    m->draining == mark->draining;
@@ -274,7 +274,7 @@ static bool marks_have(const struct ox_balancer *b, const struct census_mark *ma
     return false;
 }
 
-static void marks_replace(struct ox_balancer *b, struct census_mark *give_marks, size_t count)
+static void marks_replace(struct ox_balancer *b, struct inventory_mark *give_marks, size_t count)
 {
     for (size_t i = 0; i < b->cycle.mark_count; i++)
         ox_free(b->cycle.marks[i].broker);
@@ -283,21 +283,21 @@ static void marks_replace(struct ox_balancer *b, struct census_mark *give_marks,
     b->cycle.mark_count = count;
 }
 
-static bool shed_needs_census(struct ox_balancer *b)
+static bool shed_needs_inventory(struct ox_balancer *b)
 {
     size_t count;
     OX_CLEANUP(ox_free_ptr)
     struct ox_broker_view *views = ox_ownership_brokers(b->ownership, &count);
-    struct census_mark *marks = ox_calloc(count, sizeof *marks);
+    struct inventory_mark *marks = ox_calloc(count, sizeof *marks);
     bool is_same = count == b->cycle.mark_count;
     for (size_t i = 0; i < count; i++) {
         const struct load_report *report = balancer_get_report(b, views[i].info.id);
-        marks[i] = (struct census_mark){ox_strdup(views[i].info.id), views[i].bundles,
-                                        ox_map_count(&report->busy_topics.items), report->topics, views[i].draining};
+        marks[i] = (struct inventory_mark){ox_strdup(views[i].info.id), views[i].bundles,
+                                           ox_map_count(&report->busy_topics.items), report->topics, views[i].draining};
         is_same = is_same && marks_have(b, &marks[i]);
     }
     marks_replace(b, marks, count);
-    return !b->cycle.op.is_even || !is_same || ++b->cycle.skipped >= CENSUS_CYCLES;
+    return !b->cycle.op.is_even || !is_same || ++b->cycle.skipped >= INVENTORY_CYCLES;
 }
 
 static void shed_cycle(struct ox_timer *timer)
@@ -307,7 +307,7 @@ static void shed_cycle(struct ox_timer *timer)
     ox_timer_start(&b->isolation_timer, 0);
     if (ox_op_pending(&b->cycle.op.op))
         return;
-    if (shed_is_on(b) && shed_needs_census(b)) {
+    if (shed_is_on(b) && shed_needs_inventory(b)) {
         b->cycle.skipped = 0;
         ox_op_init(&b->cycle.op.op, timer->loop, shed_planned, "balancer.plan");
         ox_balancer_plan(b, &b->cycle.op);
@@ -320,17 +320,17 @@ static void shed_cycle(struct ox_timer *timer)
 
 // ---- isolation
 
-// The verdict is the same for all bundles of a namespace on one broker, so `verdicts` remembers it.
-static bool isolation_evicts(struct ox_balancer *b, const struct ox_bundle_view *bundle, struct tally *verdicts)
+// The result is the same for all bundles of a namespace on one broker, so `results` remembers it.
+static bool isolation_evicts(struct ox_balancer *b, const struct ox_bundle_view *bundle, struct tally *results)
 {
     OX_CLEANUP(ox_free_ptr)
     char *key = ox_asprintf("%s/%s", bundle->ns, bundle->owner);
-    if (!tally_has(verdicts, key)) {
+    if (!tally_has(results, key)) {
         const struct isolation_policy *policy = placement_isolation(b, bundle->ns);
-        *tally_at(verdicts, key) = (!policy || policy->unloads) && !placement_admits(b, bundle->ns, bundle->owner) &&
-                                   bundle_can_leave(b, bundle);
+        *tally_at(results, key) = (!policy || policy->unloads) && !placement_admits(b, bundle->ns, bundle->owner) &&
+                                  bundle_can_leave(b, bundle);
     }
-    return *tally_at(verdicts, key) != 0;
+    return *tally_at(results, key) != 0;
 }
 
 static void isolation_enforce(struct ox_timer *timer)
@@ -342,9 +342,9 @@ static void isolation_enforce(struct ox_timer *timer)
     OX_CLEANUP(ox_free_ptr)
     struct ox_bundle_view *bundles = ox_ownership_bundles(b->ownership, NULL, &count);
     OX_CLEANUP(tally_fini)
-    struct tally verdicts = {0};
+    struct tally results = {0};
     for (const struct ox_bundle_view *bundle = bundles; bundle < bundles + count; bundle++)
-        if (bundle->state == OX_BUNDLE_OWNED && isolation_evicts(b, bundle, &verdicts))
+        if (bundle->state == OX_BUNDLE_OWNED && isolation_evicts(b, bundle, &results))
             queue_add(b, bundle, REASON_ISOLATION);
     queue_run(b);
 }

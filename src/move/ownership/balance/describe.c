@@ -17,11 +17,11 @@ static json_t *broker_describe(const struct plan_broker *b)
                      (json_int_t)b->bundles, "skipped", b->skipped);
 }
 
-static json_t *move_describe(const struct action *m, bool is_by_census)
+static json_t *move_describe(const struct action *m, bool is_by_inventory)
 {
     OX_CLEANUP(ox_free_ptr)
     char *key = balance_key(m->ns, m->range);
-    if (!is_by_census)
+    if (!is_by_inventory)
         return json_pack("{s:s, s:I, s:s, s:s, s:s}", "bundle", key, "bytesPerSecond", llround(m->bytes_per_s),
                          "source", m->source, "destination", m->destination, "reason", reason_name(m->reason));
     OX_CLEANUP(ox_free_ptr)
@@ -33,11 +33,11 @@ static json_t *move_describe(const struct action *m, bool is_by_census)
 
 json_t *ox_balance_plan_describe(const struct ox_balance_plan *plan)
 {
-    json_t *brokers = json_array(), *moves = json_array(), *boundaries = plan_is_by_census(plan) ? json_array() : NULL;
+    json_t *brokers = json_array(), *moves = json_array(), *boundaries = plan_is_by_inventory(plan) ? json_array() : NULL;
     for (size_t i = 0; i < plan->broker_count; i++)
         json_array_append_new(brokers, broker_describe(&plan->brokers[i]));
     for (size_t i = 0; i < plan->proposal.moves.count; i++)
-        json_array_append_new(moves, move_describe(&plan->proposal.moves.items[i], plan_is_by_census(plan)));
+        json_array_append_new(moves, move_describe(&plan->proposal.moves.items[i], plan_is_by_inventory(plan)));
     for (size_t i = 0; i < plan->proposal.boundary_count; i++)
         json_array_append_new(boundaries, json_integer(plan->proposal.boundaries[i]));
     return json_pack("{s:s, s:f, s:f, s:f, s:o, s:o, s:o*}", "decision", reason_name(plan->decision), "average",

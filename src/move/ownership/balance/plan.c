@@ -76,26 +76,26 @@ static bool proposal_is_for_zones(const struct proposal *proposal)
     return is_for_zones;
 }
 
-bool plan_is_by_census(const struct ox_balance_plan *plan)
+bool plan_is_by_inventory(const struct ox_balance_plan *plan)
 {
     return plan->decision == REASON_SHARE || plan->decision == REASON_ZONE;
 }
 
-void plan_rank(struct ox_balance_plan *plan, struct proposal *give_census)
+void plan_rank(struct ox_balance_plan *plan, struct proposal *give_inventory)
 {
-    OX_ASSERT(!plan_is_by_census(plan) && plan->proposal.boundary_count == 0);
-    if (proposal_is_for_zones(give_census))
+    OX_ASSERT(!plan_is_by_inventory(plan) && plan->proposal.boundary_count == 0);
+    if (proposal_is_for_zones(give_inventory))
         plan->decision = REASON_ZONE;
-    else if (give_census->moves.count > 0 && plan->decision != REASON_OVERLOADED)
+    else if (give_inventory->moves.count > 0 && plan->decision != REASON_OVERLOADED)
         plan->decision = REASON_SHARE;
-    if (!plan_is_by_census(plan)) {
-        proposal_fini(give_census);
+    if (!plan_is_by_inventory(plan)) {
+        proposal_fini(give_inventory);
         return;
     }
     proposal_fini(&plan->proposal);
-    plan->proposal = *give_census;
-    *give_census = (struct proposal){0};
-    plan->deviation_after = plan->deviation; // a census has no estimate of the load
+    plan->proposal = *give_inventory;
+    *give_inventory = (struct proposal){0};
+    plan->deviation_after = plan->deviation; // an inventory has no estimate of the load
     for (size_t i = 0; i < plan->broker_count; i++)
         plan->brokers[i].usage_after = plan->brokers[i].usage;
 }

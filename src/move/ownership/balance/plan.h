@@ -52,7 +52,7 @@ void actions_drop_first(struct actions *all);
 // Frees the items; the list is then empty.
 void actions_fini(struct actions *all);
 
-// What a planner wants done. A census has one for zones and shares together.
+// What a planner wants done. An inventory has one for zones and shares together.
 struct proposal {
     uint32_t *boundaries; // at which ZONE_NAMESPACE is split before the moves, ascending
     size_t boundary_count;
@@ -77,11 +77,11 @@ struct ox_balance_plan {
 };
 
 // True if the plan is for zones or shares, and not for the measured load.
-bool plan_is_by_census(const struct ox_balance_plan *plan);
-// Lets a census replace the plan for the load, unless that is more urgent. `give_census` is empty afterwards.
+bool plan_is_by_inventory(const struct ox_balance_plan *plan);
+// Lets an inventory replace the plan for the load, unless that is more urgent. `give_inventory` is empty afterwards.
 //
 // The order is zones, an overloaded broker, shares, an underloaded broker. Zones come first, because shedding would fill
 // a zone that has returned with any bundles, and those would stay.
-void plan_rank(struct ox_balance_plan *plan, struct proposal *give_census);
+void plan_rank(struct ox_balance_plan *plan, struct proposal *give_inventory);
 
 #endif

@@ -34,19 +34,19 @@ static struct shed_broker broker_with(const char *id, const char *loads, struct 
     return b;
 }
 
-// `census` has a letter for each action of a census: b for a boundary, z for a move home and s for a move for shares.
+// `inventory` has a letter for each action of an inventory: b for a boundary, z for a move home and s for a move for shares.
 // Returns the deviation that the plan expects.
-static double expect_ranked(const char *a, const char *b, const char *c, const char *census, const char *expected)
+static double expect_ranked(const char *a, const char *b, const char *c, const char *inventory, const char *expected)
 {
     struct ox_balance_settings settings = {.shed = {.target_std = 0.25, .overloaded = 0.85, .brokers_max = 3}};
     struct heavy_bundle room[3][8];
     struct shed_broker brokers[] = {broker_with("a", a, room[0]), broker_with("b", b, room[1]),
                                     broker_with("c", c, room[2])};
     struct ox_balance_plan *plan = shed_plan(&(struct shed){&settings, brokers, 3, may_move, NULL});
-    struct proposal proposal = {.boundaries = ox_calloc(strlen(census), sizeof(uint32_t))};
-    for (; *census; census++) {
-        struct action move = {*census == 'z' ? REASON_ZONE : REASON_SHARE, "a/b", .source = "b", .destination = "a"};
-        if (*census == 'b')
+    struct proposal proposal = {.boundaries = ox_calloc(strlen(inventory), sizeof(uint32_t))};
+    for (; *inventory; inventory++) {
+        struct action move = {*inventory == 'z' ? REASON_ZONE : REASON_SHARE, "a/b", .source = "b", .destination = "a"};
+        if (*inventory == 'b')
             proposal.boundary_count++;
         else
             actions_add(&proposal.moves, move);

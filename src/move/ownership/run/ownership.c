@@ -60,8 +60,8 @@ static void pass_run(struct ox_ownership *o)
     if (o->shard)
         ox_shard_notify(o->shard);
     bool storing = o->history && history_advance(o, unsettled > 0);
-    ox_free(o->census);
-    o->census = NULL;
+    ox_free(o->candidates);
+    o->candidates = NULL;
     if (o->phase != OWNERSHIP_LEFT)
         OX_MAP_EACH_OF(&o->namespaces, struct channel_ns, by_name, ns)
             namespace_advance(ns);

@@ -107,7 +107,7 @@ bool ox_ownership_leads(const struct ox_ownership *o)
     return o->leads && !o->suspended && o->phase != OWNERSHIP_LEFT;
 }
 
-static struct ox_broker_view *census_find(struct ox_broker_view *views, size_t count, const char *id)
+static struct ox_broker_view *candidates_find(struct ox_broker_view *views, size_t count, const char *id)
 {
     for (size_t i = 0; id && i < count; i++)
         if (broker_id_equal(views[i].info.id, id))
@@ -115,14 +115,14 @@ static struct ox_broker_view *census_find(struct ox_broker_view *views, size_t c
     return NULL;
 }
 
-static void census_add(struct ox_broker_view *views, size_t count, const struct channel_bundle *b)
+static void candidates_add(struct ox_broker_view *views, size_t count, const struct channel_bundle *b)
 {
     const struct bundle_record *r = &b->record;
     bool moving = r->state == OX_BUNDLE_RELEASING || r->state == OX_BUNDLE_ASSIGNING;
     const char *from = moving ? r->source : bundle_record_owner(r);
     const char *to = moving ? r->destination : from;
-    struct ox_broker_view *next = census_find(views, count, b->intended ? b->intended : to);
-    struct ox_broker_view *last = census_find(views, count, b->departure ? b->ns->ownership->self : from);
+    struct ox_broker_view *next = candidates_find(views, count, b->intended ? b->intended : to);
+    struct ox_broker_view *last = candidates_find(views, count, b->departure ? b->ns->ownership->self : from);
     if (next)
         next->bundles++;
     if (last && last != next)
@@ -145,7 +145,7 @@ struct ox_broker_view *ox_ownership_brokers(const struct ox_ownership *o, size_t
 {
     struct ox_broker_view *views = ox_ownership_members(o, ret_count);
     OX_MAP_EACH_OF(&o->bundles, struct channel_bundle, by_key, bundle)
-        census_add(views, *ret_count, bundle);
+        candidates_add(views, *ret_count, bundle);
     return views;
 }
 
@@ -210,7 +210,7 @@ static const char *choose_within(const struct channel_bundle *b, enum tier worst
     struct ox_ownership *o = b->ns->ownership;
     OX_CLEANUP(ox_free_ptr)
     struct ox_broker_view *candidates = ox_calloc(ox_map_count(&o->members), sizeof *candidates);
-    const struct ox_broker_view *view = o->census;
+    const struct ox_broker_view *view = o->candidates;
     size_t count = 0;
     OX_MAP_EACH_OF(&o->members, struct member, by_id, member) {
         if (member != owner && member_tier(o, member) <= worst)
@@ -229,15 +229,15 @@ const struct member *members_choose(const struct channel_bundle *b)
     struct ox_ownership *o = b->ns->ownership;
     const struct member *owner = members_find(o, bundle_record_owner(&b->record));
     size_t count = ox_map_count(&o->members);
-    if (!o->census)
-        o->census = ox_ownership_brokers(o, &count);
+    if (!o->candidates)
+        o->candidates = ox_ownership_brokers(o, &count);
     const char *id = NULL;
     enum tier worst = owner || o->guest.active ? TIER_UNFIT : TIER_YIELDING;
     if (owner && owner->view.yielding)
         worst = TIER_SUSPECT;
     for (enum tier tier = TIER_HEALTHY; !id && tier <= worst; tier++)
         id = choose_within(b, tier, owner);
-    struct ox_broker_view *chosen = census_find(o->census, count, id);
+    struct ox_broker_view *chosen = candidates_find(o->candidates, count, id);
     if (chosen)
         chosen->bundles++;
     return members_find(o, id);

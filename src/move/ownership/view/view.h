@@ -120,7 +120,7 @@ struct ox_ownership {
     bool leads;
     struct ox_map namespaces, bundles;
     struct ox_bundle_placer *placer;
-    struct ox_broker_view *census; // ox_ownership_brokers plus the choices of this pass, or NULL
+    struct ox_broker_view *candidates; // ox_ownership_brokers plus the choices of this pass, or NULL
 
     size_t probes;              // in flight; closing waits for them too
     uint64_t confirmed_ns;      // when the last successful renewal of the lease was sent, or 0

@@ -88,7 +88,7 @@ static ox_step fetch_prove(struct ox_seq *q)
 static ox_step fetch_proved(struct ox_seq *q)
 {
     struct data_fetch *f = fetch_of(q);
-    if (f->proof.verdict == DATA_DAMAGED) {
+    if (f->proof.health == DATA_DAMAGED) {
         ox_warn(f->st->p.log, "storage.flip.unusable", "log=\"%s\" ledger=%lld why=" OX_LOG_Q " hint=" OX_LOG_Q, f->log,
                 (long long)f->made.id, f->proof.why, "the retained copy is not used: the ledger is copied again");
         return OX_GOTO(q, fetch_prove);

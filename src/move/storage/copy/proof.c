@@ -47,7 +47,7 @@ static bool proof_goes_on(void *ctx)
     return !p->st->stopping && !p->st->p.loop->dead && (!p->go_on || p->go_on(p->ctx));
 }
 
-static enum data_verdict proof_verdict(enum ox_err err)
+static enum data_health proof_health(enum ox_err err)
 {
     if (err == OX_OK)
         return DATA_INTACT;
@@ -167,8 +167,8 @@ static ox_step proof_listed(struct ox_seq *q)
 static void proof_done(struct ox_seq *q, enum ox_err err)
 {
     struct data_proof *p = proof_of(q);
-    p->verdict = proof_verdict(err);
-    bool answered = p->verdict != DATA_UNREACHABLE || p->entries_read > 0 || err == OX_E_LEDGER_END_DAMAGED;
+    p->health = proof_health(err);
+    bool answered = p->health != DATA_UNREACHABLE || p->entries_read > 0 || err == OX_E_LEDGER_END_DAMAGED;
     if (p->silence && p->where.place < p->st->p.router->count)
         silence_note(p->silence, p->where.place, answered, p->begun_ns);
     data_pace_stop(data_get(p->st));

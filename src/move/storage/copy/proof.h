@@ -10,7 +10,7 @@
 // A place that has answered no proof for this long is not asked again by the same operation.
 #define DATA_SILENCE_NS (30 * OX_SEC)
 
-enum data_verdict {
+enum data_health {
     DATA_INTACT,      // every entry was read, and the count and the digest agree with the record
     DATA_DAMAGED,     // the place answered, and the ledger is missing, short, unreadable or different
     DATA_UNREACHABLE, // the place or the ledger's bookies gave no usable answer, so nothing is known
@@ -28,7 +28,7 @@ void data_silence_fini(struct data_silence *s);
 
 // One proof. Zero it or use data_proof_of. The strings are borrowed until op is done, and there is nothing to free.
 struct data_proof {
-    struct ox_op op;              // OK if and only if the verdict is DATA_INTACT; otherwise the cause
+    struct ox_op op;              // OK if and only if the health is DATA_INTACT; otherwise the cause
     struct ox_storage *st;        // in
     const char *log;              // in: a log's name or a schema's path
     enum ox_ml_kind kind;         // in
@@ -41,7 +41,7 @@ struct data_proof {
     bool (*go_on)(void *ctx);     // in, or NULL: asked before each read
     void *ctx;                    // in
     struct data_silence *silence; // in, or NULL
-    enum data_verdict verdict;    // result
+    enum data_health health;      // result
     int64_t bad_entry;            // result: the first entry that could not be read; -1: none in particular
     uint64_t entries_read, bytes; // result
     char why[320];                // result unless intact: a sentence with the ledger, the bookie cluster and the cause

@@ -42,7 +42,7 @@ static ox_step change_next_copy(struct ox_seq *s)
     struct change *c = change_of(s);
     if (c->next == c->item->count)
         return OX_FINISH(s, OX_OK);
-    c->primary = c->item->locations[c->item->verdict.at].where;
+    c->primary = c->item->locations[c->item->assessment.at].where;
     c->copy = c->item->locations[c->next++].where;
     return c->copy.place == c->search->place ? OX_GOTO(s, change_recheck) : OX_GOTO(s, change_next_copy);
 }
@@ -67,7 +67,7 @@ static ox_step change_read_primary(struct ox_seq *s)
     if (c->search->step != LOSS_STEP_DROP)
         return OX_GOTO(s, change_try);
     c->exam = (struct loss_exam){
-        .proof = loss_item_proof(c->search, c->item, c->primary), .verdict_only = true, .served_only = true};
+        .proof = loss_item_proof(c->search, c->item, c->primary), .health_only = true, .served_only = true};
     loss_add_ranges(&c->exam.proof.gaps, &c->item->known);
     ox_seq_bind(s, &c->exam.op, "storage.loss.primary");
     loss_exam_start(&c->exam);
@@ -79,7 +79,7 @@ static ox_step change_primary_read(struct ox_seq *s)
     struct change *c = change_of(s);
     ox_gaps_fini(&c->exam.proof.gaps);
     ox_gaps_fini(&c->exam.holes);
-    if (s->err == OX_OK && c->exam.proof.verdict == DATA_INTACT)
+    if (s->err == OX_OK && c->exam.proof.health == DATA_INTACT)
         return OX_GOTO(s, change_try);
     c->named = (struct ox_ml_named){.log = c->item->log, .where = c->copy};
     ox_seq_bind(s, &c->named.op, "storage.loss.named");
@@ -171,10 +171,10 @@ static void change_done(struct ox_seq *s)
 void loss_change(struct loss_search *s, struct ox_op *op, const struct loss_item *i)
 {
     struct change *c = ox_malloc(sizeof *c);
-    bool drops = s->step == LOSS_STEP_DROP || i->verdict.action == LOSS_COPY;
+    bool drops = s->step == LOSS_STEP_DROP || i->assessment.action == LOSS_COPY;
     *c = (struct change){.st = s->st, .search = s, .item = i, .store = storage_schema_store(s->st->factory)};
     c->what = drops ? CHANGE_DROP : s->step == LOSS_STEP_FORGET ? CHANGE_LOSE_SCHEMA : CHANGE_PROMOTE;
     c->primary = i->locations[0].where;
-    c->copy = i->locations[i->verdict.at].where;
+    c->copy = i->locations[i->assessment.at].where;
     ox_seq_start_op(&c->seq, op->loop, op, "storage.loss.change", drops ? change_next_copy : change_recheck, change_done);
 }

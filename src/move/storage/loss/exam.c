@@ -32,7 +32,7 @@ static void exam_fail_proof(struct loss_exam *e, enum ox_err err)
 {
     struct data_proof *p = &e->proof;
     if (e->tail)
-        p->verdict = err == OX_E_CORRUPT ? DATA_DAMAGED : DATA_UNREACHABLE;
+        p->health = err == OX_E_CORRUPT ? DATA_DAMAGED : DATA_UNREACHABLE;
     snprintf(p->why, sizeof p->why, "ledger %lld in storage %s cannot be read at entry %lld%s: %s",
              (long long)p->where.physical, ox_router_name(p->st->p.router, p->where.place), (long long)e->next,
              e->open.ledger ? "" : " or after it",
@@ -143,7 +143,7 @@ static ox_step exam_answered(struct ox_seq *s)
     e->bad = e->next;
     e->good = e->count;
     e->misses = 1;
-    return e->verdict_only ? OX_FINISH(s, OX_OK) : OX_GOTO(s, exam_probe);
+    return e->health_only ? OX_FINISH(s, OX_OK) : OX_GOTO(s, exam_probe);
 }
 
 static ox_step exam_read(struct ox_seq *s)
@@ -194,7 +194,7 @@ static ox_step exam_proved(struct ox_seq *s)
     }
     bool is_recovered = p->kind == OX_ML_KIND_DATA || p->kind == OX_ML_KIND_CURSOR;
     e->tail = s->err == OX_OK && is_recovered && e->entries < 0 && place && place->caps.remote;
-    if (!e->tail && e->verdict_only)
+    if (!e->tail && e->health_only)
         return OX_FINISH(s, OX_OK);
     if (!e->tail && !ox_ml_is_unreadable(s->err))
         return OX_FINISH(s, s->err == OX_E_CHECKSUM ? OX_OK : s->err);

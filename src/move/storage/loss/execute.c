@@ -28,7 +28,7 @@ static struct loss_worker *worker_of(struct ox_seq *s)
 static struct loss_item *worker_find(const struct loss_worker *w, struct loss_item *after)
 {
     for (struct loss_item *i = after ? after + 1 : w->batch->items; i < w->batch->items + w->batch->count; i++)
-        if (i->verdict.steps & w->search->step)
+        if (i->assessment.steps & w->search->step)
             return i;
     return NULL;
 }
@@ -75,7 +75,7 @@ static ox_step worker_rechecked(struct ox_seq *s)
                                   .copy_count = i->count - 1,
                                   .open = i->open,
                                   .entries = i->entries_found,
-                                  .ranges = i->verdict.ranges,
+                                  .ranges = i->assessment.ranges,
                                   .superseded = i->superseded};
         json_array_append_new(losses, storage_give_up_row(w->search->st, &loss));
     }
@@ -85,7 +85,7 @@ static ox_step worker_rechecked(struct ox_seq *s)
     return OX_WAIT(s, worker_answered);
 }
 
-// The owner has sealed or recovered an open ledger, so it needs a new verdict.
+// The owner has sealed or recovered an open ledger, so it needs a new assessment.
 static void worker_reopen(struct loss_worker *w, struct loss_item *i, const struct ox_ml_loss *sealed)
 {
     loss_plan_remove(w->search, i);
@@ -93,7 +93,7 @@ static void worker_reopen(struct loss_worker *w, struct loss_item *i, const stru
     i->entries = sealed->entries;
     i->bytes = sealed->bytes;
     i->open = i->entries == 0;
-    i->verdict.steps = LOSS_STEP_READ;
+    i->assessment.steps = LOSS_STEP_READ;
 }
 
 // After a request without an answer, a ledger that is gone was probably given up by that request.
@@ -112,7 +112,7 @@ static ox_step worker_answered(struct ox_seq *s)
         else
             loss_plan_note(w->search, i, outcome == OX_E_NOT_FOUND && w->tries > 0 ? OX_OK : outcome);
         if (outcome == OX_E_NOT_FOUND) // a probable success is enough to list a loss, but not to replace a primary
-            i->verdict.steps = 0;
+            i->assessment.steps = 0;
     }
     w->tries = 0;
     ox_seq_bind(s, &w->step, "storage.loss.read");

@@ -60,7 +60,7 @@ void loss_item_init(struct loss_item *i, const struct loss_batch *b, const struc
     i->cursor = f->cursor ? ox_strdup(f->cursor) : NULL;
     i->digest = f->digest ? ox_strdup(f->digest) : NULL;
     i->label = !i->cursor && item_is_policy_log(i->log) ? "policy" : labels[i->kind];
-    i->verdict.steps = LOSS_STEP_READ;
+    i->assessment.steps = LOSS_STEP_READ;
     loss_add_ranges(&i->known, &f->gaps);
     i->count = 1 + f->copy_count;
     i->locations = ox_calloc(i->count, sizeof *i->locations);
@@ -74,7 +74,7 @@ void loss_item_fini(struct loss_item *i)
 {
     for (size_t k = 0; k < i->count; k++)
         ox_gaps_fini(&i->locations[k].holes);
-    ox_gaps_fini(&i->verdict.ranges);
+    ox_gaps_fini(&i->assessment.ranges);
     ox_gaps_fini(&i->known);
     json_decref(i->lost);
     ox_free(i->locations);
@@ -103,7 +103,7 @@ static size_t item_next_location(const struct reading *r)
 {
     size_t next = r->item->count;
     for (size_t k = 0; k < r->item->count; k++) {
-        if (r->exams[k].proof.verdict != DATA_INTERRUPTED)
+        if (r->exams[k].proof.health != DATA_INTERRUPTED)
             continue;
         if (r->exams[k].proof.where.place == r->search->place)
             return k;
@@ -116,7 +116,7 @@ static size_t item_next_location(const struct reading *r)
 static ox_step item_next(struct ox_seq *s)
 {
     struct reading *r = reading_of(s);
-    while (r->next < r->batch->count && r->batch->items[r->next].verdict.steps != LOSS_STEP_READ)
+    while (r->next < r->batch->count && r->batch->items[r->next].assessment.steps != LOSS_STEP_READ)
         r->next++;
     if (r->next == r->batch->count || !loss_search_goes_on(r->search))
         return OX_FINISH(s, OX_OK);
@@ -126,7 +126,7 @@ static ox_step item_next(struct ox_seq *s)
     r->exams = ox_realloc(r->exams, i->count, sizeof *r->exams);
     for (size_t k = 0; k < i->count; k++) {
         r->exams[k] = (struct loss_exam){.proof = loss_item_proof(r->search, i, i->locations[k].where)};
-        r->exams[k].proof.verdict = DATA_INTERRUPTED; // until it is read
+        r->exams[k].proof.health = DATA_INTERRUPTED; // until it is read
     }
     r->at = r->subject = item_next_location(r);
     return OX_GOTO(s, item_examine);
@@ -136,7 +136,7 @@ static ox_step item_next(struct ox_seq *s)
 static ox_step item_skip(struct ox_seq *s, const char *what, const char *cause)
 {
     struct reading *r = reading_of(s);
-    r->item->verdict.steps = 0;
+    r->item->assessment.steps = 0;
     if (s->err == OX_E_SHUTDOWN)
         return OX_FINISH(s, s->err);
     if (what && s->err != OX_E_CANCELED)
@@ -162,7 +162,7 @@ static ox_step item_examined(struct ox_seq *s)
     if (s->err != OX_OK)
         return item_skip(s, "it could not be checked", ox_err_text(s->err));
     r->at = item_next_location(r);
-    return e->proof.verdict == DATA_INTACT || r->at == r->item->count ? OX_GOTO(s, item_judge) : OX_GOTO(s, item_examine);
+    return e->proof.health == DATA_INTACT || r->at == r->item->count ? OX_GOTO(s, item_judge) : OX_GOTO(s, item_examine);
 }
 
 // The ledger may have been trimmed, moved or given up since the walk, so a failure is checked against the metadata.
@@ -174,9 +174,9 @@ static ox_step item_judge(struct ox_seq *s)
     bool refused = r->exams[r->subject].refused || search->reach.denied || loss_place_is_mismatched(search);
     search->checked++;
     r->facts = (struct loss_facts){r->exams, i->count, search->place, search->rule, i->known, refused};
-    ox_gaps_fini(&i->verdict.ranges);
-    i->verdict = loss_judge(&r->facts);
-    if (i->verdict.action == LOSS_NEEDED)
+    ox_gaps_fini(&i->assessment.ranges);
+    i->assessment = loss_judge(&r->facts);
+    if (i->assessment.action == LOSS_NEEDED)
         return OX_GOTO(s, item_enter);
     if (i->kind == OX_ML_KIND_SCHEMA) {
         r->named = (struct ox_ml_named){.log = i->log, .where = i->locations[r->subject].where};
@@ -223,13 +223,13 @@ static ox_step item_node_read(struct ox_seq *s)
     ox_buf_unref(&r->node.value);
     if (!current)
         return item_skip(s, NULL, NULL);
-    bool is_compacted = i->kind == OX_ML_KIND_COMPACTED && i->verdict.action == LOSS_LEDGER;
+    bool is_compacted = i->kind == OX_ML_KIND_COMPACTED && i->assessment.action == LOSS_LEDGER;
     i->superseded = is_compacted && i->open; // an unfinished one has never been in use
     if (!is_compacted || i->superseded)
         return OX_GOTO(s, item_enter);
     r->salvage = (struct ox_ml_salvage){.log = i->log,
                                         .ledger = i->locations->where.id,
-                                        .holes = &i->verdict.ranges,
+                                        .holes = &i->assessment.ranges,
                                         .count_offsets = ox_kentry_count_offsets,
                                         .go_on = loss_search_goes_on,
                                         .ctx = r->search};
@@ -258,9 +258,9 @@ static ox_step item_enter(struct ox_seq *s)
     struct loss_item *i = r->item;
     i->entries_found = r->exams[0].entries;
     if (i->superseded)
-        ox_gaps_fini(&i->verdict.ranges);
-    if (!i->digest && r->exams[i->verdict.at].proof.verdict == DATA_INTACT && i->verdict.at > 0)
-        i->digest = ox_strdup(r->exams[i->verdict.at].proof.scan.digest);
+        ox_gaps_fini(&i->assessment.ranges);
+    if (!i->digest && r->exams[i->assessment.at].proof.health == DATA_INTACT && i->assessment.at > 0)
+        i->digest = ox_strdup(r->exams[i->assessment.at].proof.scan.digest);
     loss_plan_add(r->search, i, &r->facts, r->salvage.has_offsets ? &r->salvage.offsets : NULL);
     return OX_GOTO(s, item_next);
 }

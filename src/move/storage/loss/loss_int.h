@@ -6,8 +6,8 @@
 #include "mledger/salvage.h"
 #include "move/storage/copy/proof.h"
 #include "move/storage/give_up.h"
+#include "move/storage/loss/assessment.h"
 #include "move/storage/loss/listed.h"
-#include "move/storage/loss/verdict.h"
 
 // One ledger that has a location in the place: an entry of the plan.
 struct loss_item {
@@ -25,12 +25,12 @@ struct loss_item {
         struct ox_gaps holes;
     } *locations; // the primary, then the copies, as the walk found them
     size_t count;
-    struct loss_verdict verdict; // its steps are those that are accepted and still to be done
-    int64_t entries_found;       // in the primary; -1: not known
-    bool superseded;             // a compacted ledger that goes without a loss
-    const char *label;           // static: its kind in the answer
-    json_t *lost;                // its row in the answer, or NULL
-    bool promoted;               // the answer lists it as such
+    struct loss_assessment assessment; // its steps are those that are accepted and still to be done
+    int64_t entries_found;             // in the primary; -1: not known
+    bool superseded;                   // a compacted ledger that goes without a loss
+    const char *label;                 // static: its kind in the answer
+    json_t *lost;                      // its row in the answer, or NULL
+    bool promoted;                     // the answer lists it as such
 };
 // The items of one step of the walk, which belong to one log.
 struct loss_batch {
@@ -107,7 +107,7 @@ void loss_items_read(struct loss_batch *b, struct ox_op *op);
 
 // ---- plan.c: the operator's consent, and the plan as the answer shows it. No I/O.
 
-// Lists an item that has its verdict, and keeps its steps only if they are accepted. `offsets` is NULL, or has the Kafka
+// Lists an item that has its assessment, and keeps its steps only if they are accepted. `offsets` is NULL, or has the Kafka
 // offsets that a compacted ledger loses.
 void loss_plan_add(struct loss_search *s, struct loss_item *i, const struct loss_facts *f, const struct ox_gaps *offsets);
 // Notes the outcome of an item's present step. After a failure, the item has no further steps.

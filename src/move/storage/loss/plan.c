@@ -1,4 +1,4 @@
-// plan.c - enters verdicts into the plan as far as the operator has accepted them, and describes the plan. No I/O.
+// plan.c - enters assessments into the plan as far as the operator has accepted them, and describes the plan. No I/O.
 #include <string.h>
 
 #include "mledger/pulsar.h"
@@ -37,10 +37,10 @@ static json_t *plan_ranges_json(const struct ox_gaps *ranges)
 static json_t *plan_cause(const struct loss_search *s, const struct loss_item *i, const struct loss_facts *f)
 {
     const char *slash = strrchr(i->log, '/');
-    bool snapshots = slash && ox_ml_is_snapshots(slash + 1) && (i->verdict.steps & LOSS_STEP_GIVE_UP);
+    bool snapshots = slash && ox_ml_is_snapshots(slash + 1) && (i->assessment.steps & LOSS_STEP_GIVE_UP);
     const char *doubt = loss_place_is_mismatched(s) ? "it may be intact, but its storage does not match the metadata: "
                                                     : "it may be intact, but the bucket refuses this broker: ";
-    const char *of_copy = i->verdict.at > 0 ? f->exams[i->verdict.at].proof.why : "";
+    const char *of_copy = i->assessment.at > 0 ? f->exams[i->assessment.at].proof.why : "";
     return json_sprintf("%s%s%s%s%s", f->refused ? doubt : "", plan_subject(f)->proof.why,
                         *of_copy ? "; its copy is damaged: " : "", of_copy, snapshots ? "; " OX_SNAPSHOTS_LOSS : "");
 }
@@ -48,14 +48,14 @@ static json_t *plan_cause(const struct loss_search *s, const struct loss_item *i
 static json_t *plan_loss_json(const struct loss_search *s, const struct loss_item *i, const struct loss_facts *f,
                               const struct ox_gaps *offsets)
 {
-    const struct ox_gaps *ranges = &i->verdict.ranges;
+    const struct ox_gaps *ranges = &i->assessment.ranges;
     int64_t entries = ranges->count ? 0 : plan_subject(f)->entries;
     uint64_t bytes = i->bytes ? i->bytes : plan_subject(f)->bytes;
     json_t *list = ranges->count ? plan_ranges_json(ranges) : NULL;
     for (size_t k = 0; k < ranges->count; k++)
         entries += ranges->items[k].last - ranges->items[k].first + 1;
     return json_pack("{s:o, s:s, s:o*, s:I, s:o, s:o, s:o*, s:o*, s:o, s:b}", "topic", json_string_nocheck(i->log),
-                     "kind", i->verdict.action == LOSS_COPY ? "copy" : i->label, "cursor",
+                     "kind", i->assessment.action == LOSS_COPY ? "copy" : i->label, "cursor",
                      i->cursor ? json_string_nocheck(i->cursor) : NULL, "ledger", (json_int_t)i->locations->where.id,
                      "entries", plan_number((uint64_t)entries, entries >= 0), "bytes",
                      plan_number(bytes, bytes > 0 && !list), "ranges", list, "offsets",
@@ -64,7 +64,7 @@ static json_t *plan_loss_json(const struct loss_search *s, const struct loss_ite
 
 static json_t *plan_promotion_json(const struct loss_search *s, const struct loss_item *i)
 {
-    struct ox_location to = i->locations[i->verdict.at].where;
+    struct ox_location to = i->locations[i->assessment.at].where;
     return json_pack("{s:o, s:s, s:I, s:s, s:o*}", "topic", json_string_nocheck(i->log), "kind", i->label, "ledger",
                      (json_int_t)to.id, "to", plan_place(s, to.place), "superseded", i->superseded ? json_true() : NULL);
 }
@@ -102,7 +102,7 @@ void loss_plan_leave(struct loss_search *s, const char *log, int64_t ledger, con
 
 static void plan_leave(struct loss_search *s, struct loss_item *i, const char *what, const char *cause)
 {
-    i->verdict.steps = 0;
+    i->assessment.steps = 0;
     loss_plan_leave(s, i->log, i->locations->where.id, what, cause);
 }
 
@@ -124,18 +124,18 @@ static void plan_advise_on_damage(struct ox_str *what, struct loss_search *s, co
     ox_str_addf(what, " and then `give-up %s`", other);
 }
 
-static void plan_explain_verdict(struct loss_search *s, struct loss_item *i, const struct loss_facts *f)
+static void plan_explain_assessment(struct loss_search *s, struct loss_item *i, const struct loss_facts *f)
 {
-    const struct data_proof *at = &f->exams[i->verdict.at].proof;
+    const struct data_proof *at = &f->exams[i->assessment.at].proof;
     const char *name = plan_place(s, s->place), *cause = at->why;
     OX_CLEANUP(ox_str_fini)
     struct ox_str what = {0};
-    if (i->verdict.action == LOSS_LEFT_SILENT) {
+    if (i->assessment.action == LOSS_LEFT_SILENT) {
         ox_str_adds(&what, "it has a copy that may be intact; bring that cluster back, or give it up first");
-    } else if (i->verdict.action == LOSS_LEFT_READABLE) {
+    } else if (i->assessment.action == LOSS_LEFT_READABLE) {
         ox_str_addf(&what, "it would lose entries that %s can still read; restore the ledger, or give them up with `give-up %s --whole-ledgers`",
                     plan_place(s, at->where.place), name);
-    } else if (i->verdict.action == LOSS_LEFT_DAMAGED) {
+    } else if (i->assessment.action == LOSS_LEFT_DAMAGED) {
         plan_advise_on_damage(&what, s, f, plan_place(s, at->where.place));
     } else {
         ox_str_adds(&what,
@@ -180,20 +180,20 @@ static void plan_check_consent(struct loss_search *s, struct loss_item *i)
 {
     if (!i->lost || !loss_listed_covers(s->listed, i->lost))
         plan_leave(s, i, "it was not given up", "this loss was not listed first; run `give-up` again");
-    else if (i->verdict.ranges.count > OX_GAPS_MAX)
+    else if (i->assessment.ranges.count > OX_GAPS_MAX)
         plan_explain_failure(s, i, OX_E_LIMIT);
 }
 
 void loss_plan_add(struct loss_search *s, struct loss_item *i, const struct loss_facts *f, const struct ox_gaps *offsets)
 {
-    struct loss_verdict *v = &i->verdict;
+    struct loss_assessment *v = &i->assessment;
     bool loses = (v->steps & LOSS_STEPS_LOSING) && !i->superseded;
     OX_ASSERT(!i->lost && !i->promoted && !(v->steps & LOSS_STEP_READ));
     s->needed += v->action == LOSS_NEEDED;
     if (v->action == LOSS_NEEDED && s->why.len == 0)
         ox_str_addf(&s->why, "ledger %lld of %s can still be read there", (long long)i->locations->where.id, i->log);
     if (v->action >= LOSS_LEFT_SILENT)
-        plan_explain_verdict(s, i, f);
+        plan_explain_assessment(s, i, f);
     s->lost_count += loses;
     if (loses && (s->lost_count <= DATA_ITEMS_MAX || s->step == LOSS_STEP_GIVE_UP)) // then it replaces its earlier row
         i->lost = plan_loss_json(s, i, f, offsets);
@@ -210,7 +210,7 @@ void loss_plan_add(struct loss_search *s, struct loss_item *i, const struct loss
 
 void loss_plan_remove(struct loss_search *s, struct loss_item *i)
 {
-    i->verdict.steps = 0;
+    i->assessment.steps = 0;
     if (!i->lost || ox_json_true(i->lost, "givenUp"))
         return;
     s->lost_count--;
@@ -220,15 +220,15 @@ void loss_plan_remove(struct loss_search *s, struct loss_item *i)
 
 void loss_plan_note(struct loss_search *s, struct loss_item *i, enum ox_err outcome)
 {
-    OX_ASSERT((i->verdict.steps & s->step) != 0);
-    i->verdict.steps &= ~(unsigned)s->step;
+    OX_ASSERT((i->assessment.steps & s->step) != 0);
+    i->assessment.steps &= ~(unsigned)s->step;
     if (outcome == OX_E_NOT_FOUND) {
         loss_plan_remove(s, i);
     } else if (outcome != OX_OK) {
         plan_explain_failure(s, i, outcome);
     } else if (i->lost && (s->step & LOSS_STEPS_LOSING)) {
         json_object_set_new(i->lost, "givenUp", json_true());
-        loss_add_ranges(&i->known, &i->verdict.ranges);
+        loss_add_ranges(&i->known, &i->assessment.ranges);
     } else if (s->step != LOSS_STEP_CONFIRM && s->step != LOSS_STEP_DROP) {
         i->promoted = true;
     }

@@ -52,7 +52,7 @@ static ox_step probe_examine(struct ox_seq *s)
 static ox_step probe_judge(struct probe *p, enum ox_err err)
 {
     bool is_refused = loss_is_refusal(err) || p->search->reach.denied || loss_place_is_mismatched(p->search);
-    bool heeds_refusal = (p->item->verdict.steps & LOSS_STEPS_LOSING) && p->search->rule != LOSS_RULE_WHOLE;
+    bool heeds_refusal = (p->item->assessment.steps & LOSS_STEPS_LOSING) && p->search->rule != LOSS_RULE_WHOLE;
     if (err == OX_OK || (is_refused && heeds_refusal))
         return OX_FINISH(&p->seq, OX_E_EXISTS);
     return OX_FINISH(&p->seq, ox_ml_is_unreadable(err) ? OX_OK : err);
@@ -140,7 +140,7 @@ void loss_recheck(struct loss_search *s, struct ox_op *op, const struct loss_ite
     *r = (struct recheck){.search = s};
     for (const struct loss_item *i = items; i < items + count; i++)
         for (size_t k = i->locations->where.place == s->place ? 0 : 1; k < i->count; k++)
-            if ((i->verdict.steps & s->step) && i->locations[k].failure.kind != LOSS_FAILED_NOTHING)
+            if ((i->assessment.steps & s->step) && i->locations[k].failure.kind != LOSS_FAILED_NOTHING)
                 *OX_APPEND(r->probes, r->count, r->cap) =
                     (struct probe){.search = s, .item = i, .location = &i->locations[k]};
     r->examined = thorough ? 0 : r->count;

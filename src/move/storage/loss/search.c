@@ -60,7 +60,7 @@ static void search_batch_read(struct ox_op *op)
     struct loss_batch *b = CONTAINER_OF(op, struct loss_batch, op);
     data_walk_job_end(&b->search->walk, op->err);
     for (size_t i = 0; i < b->count; i++)
-        if (b->items[i].verdict.steps || b->items[i].lost || b->items[i].promoted)
+        if (b->items[i].assessment.steps || b->items[i].lost || b->items[i].promoted)
             return;
     search_free_batch(b);
 }

@@ -71,8 +71,8 @@ static void item_proved(struct ox_op *op)
 {
     struct audit_item *item = CONTAINER_OF(op, struct audit_item, exam.op);
     item_count(item);
-    if (item->exam.proof.verdict == DATA_INTACT || item->exam.proof.verdict == DATA_INTERRUPTED) {
-        item_finish(item, item->exam.proof.verdict == DATA_INTACT ? op->err : OX_E_SHUTDOWN);
+    if (item->exam.proof.health == DATA_INTACT || item->exam.proof.health == DATA_INTERRUPTED) {
+        item_finish(item, item->exam.proof.health == DATA_INTACT ? op->err : OX_E_SHUTDOWN);
     } else if (item->exam.proof.where.place == UINT32_MAX) {
         item_bad(item);
         item_finish(item, OX_OK);
@@ -97,7 +97,7 @@ static void item_start(struct audit *a, const char *log, const struct ox_ml_foun
     item->digest = f->digest && item->exam.proof.gaps.count == 0 ? ox_strdup(f->digest) : NULL;
     item->exam.proof.cursor = item->cursor;
     item->exam.proof.digest = item->digest;
-    item->exam.verdict_only = true;
+    item->exam.health_only = true;
     item->exam.proof.to_end = true;
     item->exam.proof.silence = &a->silence;
     if (copy)

@@ -183,11 +183,11 @@ static ox_step cleanup_primary_read(struct ox_seq *q)
 {
     struct cleanup_worker *w = cleanup_worker_of(q);
     const struct cleanup_target *t = cleanup_current(w);
-    if (w->proof.verdict == DATA_INTACT && !cleanup_primary_expires(&w->proof))
+    if (w->proof.health == DATA_INTACT && !cleanup_primary_expires(&w->proof))
         return OX_GOTO(q, cleanup_drop);
     if (w->batch.count > 0)
         return cleanup_batch_over(w, false);
-    if (w->proof.verdict == DATA_INTERRUPTED)
+    if (w->proof.health == DATA_INTERRUPTED)
         return cleanup_over(w, OX_E_SHUTDOWN);
     w->named = (struct ox_ml_named){.log = t->log, .where = t->leftover ? t->primary : t->where};
     if (w->named.where.place == UINT32_MAX) {

@@ -1,4 +1,4 @@
-// comparison.c - remembers verdicts, counts steps and collects reasons.
+// comparison.c - remembers results, counts steps and collects reasons.
 #include "schema/formats/core/comparison.h"
 
 #include <string.h>
@@ -7,11 +7,11 @@
 #include "base/mem.h"
 
 enum {
-    PAIR_STEPS = 16,      // a new verdict takes about 150 bytes, so the steps also limit the memory
+    PAIR_STEPS = 16,      // a new result takes about 150 bytes, so the steps also limit the memory
     PATH_BYTES_MAX = 500, // of a longer path, a reason shows the end
 };
 
-enum verdict { VERDICT_UNKNOWN, VERDICT_PENDING, VERDICT_ASSUMED, VERDICT_PASSED, VERDICT_FAILED, VERDICT_REPORTED };
+enum result { RESULT_UNKNOWN, RESULT_PENDING, RESULT_ASSUMED, RESULT_PASSED, RESULT_FAILED, RESULT_REPORTED };
 
 bool comparison_spend(struct comparison *c, size_t steps)
 {
@@ -24,24 +24,24 @@ bool comparison_spend_on(struct comparison *c, const char *name)
     return comparison_spend(c, 1) && comparison_spend(c, strlen(name) / COMPARISON_BYTES_PER_STEP);
 }
 
-static json_t *comparison_get_verdict(struct comparison *c, struct comparison_pair pair)
+static json_t *comparison_get_result(struct comparison *c, struct comparison_pair pair)
 {
-    if (!c->verdicts) {
-        c->verdicts = json_object();
+    if (!c->results) {
+        c->results = json_object();
         c->passed = json_array();
     }
-    json_t *verdict = json_object_getn(c->verdicts, (const char *)&pair, sizeof pair);
-    if (!verdict) {
-        verdict = json_integer(VERDICT_UNKNOWN);
-        json_object_setn_new_nocheck(c->verdicts, (const char *)&pair, sizeof pair, verdict);
+    json_t *result = json_object_getn(c->results, (const char *)&pair, sizeof pair);
+    if (!result) {
+        result = json_integer(RESULT_UNKNOWN);
+        json_object_setn_new_nocheck(c->results, (const char *)&pair, sizeof pair, result);
     }
-    return verdict;
+    return result;
 }
 
 static void comparison_forget_since(struct comparison *c, size_t mark)
 {
     for (size_t i = json_array_size(c->passed); i-- > mark;) {
-        json_integer_set(json_array_get(c->passed, i), VERDICT_UNKNOWN);
+        json_integer_set(json_array_get(c->passed, i), RESULT_UNKNOWN);
         json_array_remove(c->passed, i);
     }
 }
@@ -51,23 +51,23 @@ bool comparison_judge(struct comparison *c, struct comparison_pair pair,
 {
     if (!comparison_spend(c, c->depth < COMPARISON_DEPTH_MAX ? 1 : COMPARISON_STEPS_MAX))
         return false;
-    json_t *verdict = comparison_get_verdict(c, pair);
-    json_int_t known = json_integer_value(verdict);
-    if (known == VERDICT_PENDING)
-        json_integer_set(verdict, VERDICT_ASSUMED);
-    bool needs_reasons = known == VERDICT_FAILED && !c->trials;
-    if (known != VERDICT_UNKNOWN && !needs_reasons)
-        return known <= VERDICT_PASSED;
+    json_t *result = comparison_get_result(c, pair);
+    json_int_t known = json_integer_value(result);
+    if (known == RESULT_PENDING)
+        json_integer_set(result, RESULT_ASSUMED);
+    bool needs_reasons = known == RESULT_FAILED && !c->trials;
+    if (known != RESULT_UNKNOWN && !needs_reasons)
+        return known <= RESULT_PASSED;
     size_t mark = json_array_size(c->passed);
-    json_integer_set(verdict, VERDICT_PENDING);
+    json_integer_set(result, RESULT_PENDING);
     c->depth++;
     bool passed = comparison_spend(c, PAIR_STEPS) && judge(c, pair) && !needs_reasons;
     c->depth--;
     if (passed)
-        json_array_append(c->passed, verdict);
-    else if (json_integer_value(verdict) == VERDICT_ASSUMED)
+        json_array_append(c->passed, result);
+    else if (json_integer_value(result) == RESULT_ASSUMED)
         comparison_forget_since(c, mark);
-    json_integer_set(verdict, passed ? VERDICT_PASSED : c->trials ? VERDICT_FAILED : VERDICT_REPORTED);
+    json_integer_set(result, passed ? RESULT_PASSED : c->trials ? RESULT_FAILED : RESULT_REPORTED);
     return passed;
 }
 
@@ -79,10 +79,10 @@ size_t comparison_enter(struct comparison *c, const char *segment)
     return mark;
 }
 
-bool comparison_leave(struct comparison *c, size_t mark, bool verdict)
+bool comparison_leave(struct comparison *c, size_t mark, bool result)
 {
     ox_str_truncate(&c->path, mark);
-    return verdict;
+    return result;
 }
 
 bool comparison_refuse(struct comparison *c, const char *format, ...)
@@ -102,9 +102,9 @@ bool comparison_refuse(struct comparison *c, const char *format, ...)
     return false;
 }
 
-bool comparison_finish(struct comparison *c, bool verdict)
+bool comparison_finish(struct comparison *c, bool result)
 {
-    if (!verdict && !c->reasons)
+    if (!result && !c->reasons)
         comparison_refuse(c, "the reader does not accept all of the writer's data");
     if (c->reasons > COMPARISON_REASONS_MAX)
         ox_str_addf(c->why, "and %zu more\n", c->reasons - COMPARISON_REASONS_MAX);
@@ -112,8 +112,8 @@ bool comparison_finish(struct comparison *c, bool verdict)
     if (!is_complete)
         ox_str_addf(c->why, "the comparison needs more than %d steps or %d levels", COMPARISON_STEPS_MAX,
                     COMPARISON_DEPTH_MAX);
-    json_decref(c->verdicts);
+    json_decref(c->results);
     json_decref(c->passed);
     ox_str_fini(&c->path);
-    return verdict && is_complete;
+    return result && is_complete;
 }

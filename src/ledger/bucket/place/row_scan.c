@@ -1,4 +1,4 @@
-// census.c - implements bucket_rows.h by a walk over the pending journals. A journal that is not pending has no rows.
+// row_scan.c - implements bucket_rows.h by a walk over the pending journals. A journal that is not pending has no rows.
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -7,7 +7,7 @@
 #include "ledger/bucket/format/node.h"
 #include "metastore/rows.h"
 
-struct census {
+struct row_scan {
     struct ox_seq seq;
     struct ox_meta *meta;
     struct ox_kv buckets;
@@ -20,31 +20,31 @@ struct census {
     size_t *ret_count; // NULL: the rows are discarded
 };
 
-static ox_step census_next(struct ox_seq *s);
+static ox_step row_scan_next(struct ox_seq *s);
 
-static struct census *census_of(struct ox_seq *s)
+static struct row_scan *row_scan_of(struct ox_seq *s)
 {
-    return CONTAINER_OF(s, struct census, seq);
+    return CONTAINER_OF(s, struct row_scan, seq);
 }
 
-static ox_step census_called(struct ox_seq *s)
+static ox_step row_scan_called(struct ox_seq *s)
 {
-    struct census *c = census_of(s);
+    struct row_scan *c = row_scan_of(s);
     c->count += s->err == OX_OK && c->rows.object > 0;
-    return s->err == OX_OK || s->err == OX_E_UNSUPPORTED ? OX_GOTO(s, census_next) : OX_FINISH(s, s->err);
+    return s->err == OX_OK || s->err == OX_E_UNSUPPORTED ? OX_GOTO(s, row_scan_next) : OX_FINISH(s, s->err);
 }
 
-static ox_step census_call(struct census *c, enum ox_rows_kind kind)
+static ox_step row_scan_call(struct row_scan *c, enum ox_rows_kind kind)
 {
     c->rows = (struct ox_rows_call){.kind = kind, .journal = strtoull(c->journal, NULL, 16), .object = UINT32_MAX};
-    ox_seq_bind(&c->seq, &c->rows.op, "bucket.census.rows");
+    ox_seq_bind(&c->seq, &c->rows.op, "bucket.row_scan.rows");
     ox_meta_rows(c->meta, &c->rows);
-    return OX_WAIT(&c->seq, census_called);
+    return OX_WAIT(&c->seq, row_scan_called);
 }
 
-static ox_step census_judge(struct ox_seq *s)
+static ox_step row_scan_judge(struct ox_seq *s)
 {
-    struct census *c = census_of(s);
+    struct row_scan *c = row_scan_of(s);
     if (s->err != OX_OK && s->err != OX_E_NOT_FOUND)
         return OX_FINISH(s, s->err);
     struct bp_journal_node node = {0};
@@ -52,43 +52,43 @@ static ox_step census_judge(struct ox_seq *s)
     c->count += bp_journal_node_needs_rows(&node);
     bp_journal_node_fini(&node);
     ox_buf_unref(&c->get.value);
-    return err == OX_OK ? OX_GOTO(s, census_next) : census_call(c, OX_ROWS_LAST);
+    return err == OX_OK ? OX_GOTO(s, row_scan_next) : row_scan_call(c, OX_ROWS_LAST);
 }
 
-static ox_step census_listed(struct ox_seq *s)
+static ox_step row_scan_listed(struct ox_seq *s)
 {
-    return s->err == OX_OK || s->err == OX_E_NOT_FOUND ? OX_GOTO(s, census_next) : OX_FINISH(s, s->err);
+    return s->err == OX_OK || s->err == OX_E_NOT_FOUND ? OX_GOTO(s, row_scan_next) : OX_FINISH(s, s->err);
 }
 
-static ox_step census_list(struct ox_seq *s)
+static ox_step row_scan_list(struct ox_seq *s)
 {
-    struct census *c = census_of(s);
+    struct row_scan *c = row_scan_of(s);
     if (c->next_bucket == c->buckets.count)
         return OX_FINISH(s, OX_OK);
     c->identity = c->buckets.pairs[c->next_bucket++].key;
     c->next_journal = 0;
     ox_meta_children_fini(&c->pending);
-    ox_seq_bind(s, &c->pending.op, "bucket.census.list");
+    ox_seq_bind(s, &c->pending.op, "bucket.row_scan.list");
     ox_meta_childrenf(c->meta, &c->pending, BP_ROOT "/%s/pending", c->identity);
-    return OX_WAIT(s, census_listed);
+    return OX_WAIT(s, row_scan_listed);
 }
 
-static ox_step census_next(struct ox_seq *s)
+static ox_step row_scan_next(struct ox_seq *s)
 {
-    struct census *c = census_of(s);
+    struct row_scan *c = row_scan_of(s);
     if (c->next_journal == c->pending.count)
-        return OX_GOTO(s, census_list);
+        return OX_GOTO(s, row_scan_list);
     c->journal = c->pending.names[c->next_journal++];
     if (!c->ret_count)
-        return census_call(c, OX_ROWS_TRIM);
-    ox_seq_bind(s, &c->get.op, "bucket.census.node");
+        return row_scan_call(c, OX_ROWS_TRIM);
+    ox_seq_bind(s, &c->get.op, "bucket.row_scan.node");
     ox_meta_getf(c->meta, &c->get, BP_ROOT "/%s/journals/%s", c->identity, c->journal);
-    return OX_WAIT(s, census_judge);
+    return OX_WAIT(s, row_scan_judge);
 }
 
-static void census_free(struct ox_seq *s)
+static void row_scan_free(struct ox_seq *s)
 {
-    struct census *c = census_of(s);
+    struct row_scan *c = row_scan_of(s);
     if (s->err == OX_OK && c->ret_count)
         *c->ret_count = c->count;
     ox_meta_children_fini(&c->pending);
@@ -96,23 +96,23 @@ static void census_free(struct ox_seq *s)
     ox_free(c);
 }
 
-static struct census *census_start(struct ox_meta *meta, struct ox_op *op)
+static struct row_scan *row_scan_start(struct ox_meta *meta, struct ox_op *op)
 {
-    struct census *c = ox_malloc(sizeof *c);
+    struct row_scan *c = ox_malloc(sizeof *c);
     c->meta = meta;
-    ox_seq_start_op(&c->seq, meta->loop, op, "bucket.census", census_list, census_free);
+    ox_seq_start_op(&c->seq, meta->loop, op, "bucket.row_scan", row_scan_list, row_scan_free);
     return c;
 }
 
 void ox_bucket_rows_count(struct ox_meta *meta, struct ox_op *op, const struct ox_kv *buckets, size_t *ret_count)
 {
     OX_ASSERT(ret_count);
-    struct census *c = census_start(meta, op);
+    struct row_scan *c = row_scan_start(meta, op);
     c->ret_count = ret_count;
     ox_kv_copy(&c->buckets, buckets);
 }
 
 void ox_bucket_rows_discard(struct ox_meta *meta, struct ox_op *op, const char *identity)
 {
-    ox_kv_set(&census_start(meta, op)->buckets, identity, "");
+    ox_kv_set(&row_scan_start(meta, op)->buckets, identity, "");
 }

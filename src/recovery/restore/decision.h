@@ -1,6 +1,6 @@
-// verdict.h - the decision of the triage (triage.h), as a function of its facts.
-#ifndef OX_RECOVERY_RESTORE_VERDICT_H
-#define OX_RECOVERY_RESTORE_VERDICT_H
+// decision.h - the decision of the triage (triage.h), as a function of its facts.
+#ifndef OX_RECOVERY_RESTORE_DECISION_H
+#define OX_RECOVERY_RESTORE_DECISION_H
 
 #include "metastore/doubt.h"
 
@@ -31,7 +31,7 @@ struct triage_facts {
     bool broker_missing; // a broker that has not returned may know of a change that no bucket has a record of
 };
 
-enum triage_verdict {
+enum triage_decision {
     TRIAGE_UNDECIDED, // it takes more facts
     TRIAGE_SETTLED,   // another process has removed the doubt
     TRIAGE_COMPLETE,  // the buckets show that nothing is lost, so the server is to be trusted
@@ -47,7 +47,7 @@ enum triage_verdict {
     TRIAGE_OLD_BUCKET,
 };
 
-// Returns the verdict, which at the last stage is never UNDECIDED. It does no I/O.
-enum triage_verdict triage_judge(const struct triage_facts *f);
+// Returns the decision, which at the last stage is never UNDECIDED. It does no I/O.
+enum triage_decision triage_judge(const struct triage_facts *f);
 
 #endif

@@ -1,9 +1,9 @@
-// verdict.c - the conditions of an automatic restore, in the order in which they are checked.
-#include "recovery/restore/verdict.h"
+// decision.c - the conditions of an automatic restore, in the order in which they are checked.
+#include "recovery/restore/decision.h"
 
 #include "base/assert.h"
 
-static enum triage_verdict verdict_of(const struct triage_facts *f)
+static enum triage_decision decision_of(const struct triage_facts *f)
 {
     if (f->doubt == OX_DOUBT_DUMP)
         return TRIAGE_DUMP;
@@ -30,16 +30,16 @@ static enum triage_verdict verdict_of(const struct triage_facts *f)
     return has_seen_loss || f->doubt == OX_DOUBT_LOST || f->metadata_behind ? TRIAGE_RESTORE : TRIAGE_COMPLETE;
 }
 
-enum triage_verdict triage_judge(const struct triage_facts *f)
+enum triage_decision triage_judge(const struct triage_facts *f)
 {
     OX_ASSERT(f->doubt <= OX_DOUBT_DUMP && (f->has_connected || !f->was_stale));
     OX_ASSERT(f->stage >= TRIAGE_AT_REGISTRY || !(f->storage_closed || f->unrecorded || f->metadata_behind));
     OX_ASSERT(f->stage >= TRIAGE_AT_BUCKETS || !(f->old_writer || f->other_address || f->bucket_behind));
     OX_ASSERT(f->stage == TRIAGE_AT_CHANGES || !(f->change_lost || f->broker_missing));
-    enum triage_verdict verdict = verdict_of(f);
-    bool acts = verdict == TRIAGE_COMPLETE || verdict == TRIAGE_RESTORE;
-    OX_ASSERT(f->stage == TRIAGE_AT_CHANGES ? verdict != TRIAGE_UNDECIDED : !acts);
+    enum triage_decision decision = decision_of(f);
+    bool acts = decision == TRIAGE_COMPLETE || decision == TRIAGE_RESTORE;
+    OX_ASSERT(f->stage == TRIAGE_AT_CHANGES ? decision != TRIAGE_UNDECIDED : !acts);
     OX_ASSERT(!acts || !(f->other_address || f->bucket_behind || f->storage_closed));
-    OX_ASSERT(verdict != TRIAGE_COMPLETE || !(f->change_lost || f->broker_missing || f->metadata_behind));
-    return verdict;
+    OX_ASSERT(decision != TRIAGE_COMPLETE || !(f->change_lost || f->broker_missing || f->metadata_behind));
+    return decision;
 }

@@ -1,4 +1,4 @@
-// verdict_test.c - a denial holds under a topic's other names and through its parents.
+// decision_test.c - a denial holds under a topic's other names and through its parents.
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,8 +8,8 @@
 
 #include "kafka/security/security.h"
 
-static enum ox_auth_acl_verdict verdict(enum ox_acl_permission permission, struct ox_acl_action on,
-                                        struct ox_auth_request request)
+static enum ox_auth_acl_decision decision(enum ox_acl_permission permission, struct ox_acl_action on,
+                                          struct ox_auth_request request)
 {
     struct oxk_access_record_acl acl = {.principal = "User:ann",
                                         .host = "*",
@@ -25,7 +25,7 @@ static enum ox_auth_acl_verdict verdict(enum ox_acl_permission permission, struc
                                &request, NULL);
 }
 
-static void test_verdict_denial_follows_the_schema(void **state)
+static void test_decision_denial_follows_the_schema(void **state)
 {
     (void)state;
     const struct ox_acl_action pay = {OX_ACL_ALL, OX_ACL_TOPIC, "pay"};
@@ -34,15 +34,15 @@ static void test_verdict_denial_follows_the_schema(void **state)
         {.action = OX_AUTH_PRODUCE, .ns = "public/eu/default", .topic = "persistent://public/eu/default/pay"},
     };
     for (size_t i = 0; i < sizeof others / sizeof *others; i++) {
-        assert_int_equal(verdict(OX_ACL_DENY, pay, others[i]), OX_AUTH_ACL_DENY);
-        assert_int_equal(verdict(OX_ACL_ALLOW, pay, others[i]), OX_AUTH_ACL_NONE);
+        assert_int_equal(decision(OX_ACL_DENY, pay, others[i]), OX_AUTH_ACL_DENY);
+        assert_int_equal(decision(OX_ACL_ALLOW, pay, others[i]), OX_AUTH_ACL_NONE);
     }
     const struct ox_auth_request unrelated = {
         .action = OX_AUTH_PRODUCE, .ns = "public/default/x", .topic = "persistent://public/default/x/pay"};
-    assert_int_equal(verdict(OX_ACL_DENY, pay, unrelated), OX_AUTH_ACL_NONE);
+    assert_int_equal(decision(OX_ACL_DENY, pay, unrelated), OX_AUTH_ACL_NONE);
 }
 
-static void test_verdict_denial_holds_through_a_parent(void **state)
+static void test_decision_denial_holds_through_a_parent(void **state)
 {
     (void)state;
     const struct ox_acl_action pay = {OX_ACL_ALL, OX_ACL_TOPIC, "pay"};
@@ -50,14 +50,14 @@ static void test_verdict_denial_holds_through_a_parent(void **state)
     const struct ox_auth_request clear = {
         .action = OX_AUTH_CONSUME, .ns = "public/default", .reach = OX_AUTH_REACH_TOPICS | OX_AUTH_REACH_SUBSCRIPTIONS};
     const struct ox_auth_request delete_tenant = {.action = OX_AUTH_ADMIN, .ns = "public", .reach = OX_AUTH_REACH_TOPICS};
-    assert_int_equal(verdict(OX_ACL_DENY, pay, clear), OX_AUTH_ACL_DENY);
-    assert_int_equal(verdict(OX_ACL_DENY, billing, clear), OX_AUTH_ACL_DENY);
-    assert_int_equal(verdict(OX_ACL_DENY, pay, delete_tenant), OX_AUTH_ACL_DENY);
-    assert_int_equal(verdict(OX_ACL_DENY, billing, delete_tenant), OX_AUTH_ACL_NONE);
-    assert_int_equal(verdict(OX_ACL_ALLOW, pay, clear), OX_AUTH_ACL_NONE);
+    assert_int_equal(decision(OX_ACL_DENY, pay, clear), OX_AUTH_ACL_DENY);
+    assert_int_equal(decision(OX_ACL_DENY, billing, clear), OX_AUTH_ACL_DENY);
+    assert_int_equal(decision(OX_ACL_DENY, pay, delete_tenant), OX_AUTH_ACL_DENY);
+    assert_int_equal(decision(OX_ACL_DENY, billing, delete_tenant), OX_AUTH_ACL_NONE);
+    assert_int_equal(decision(OX_ACL_ALLOW, pay, clear), OX_AUTH_ACL_NONE);
 }
 
-static void test_verdict_wildcard_does_not_hide_a_named_allowance(void **state)
+static void test_decision_wildcard_does_not_hide_a_named_allowance(void **state)
 {
     (void)state;
     struct oxk_access_record_acl wide = {.principal = "User:ann",
@@ -86,9 +86,9 @@ static void test_verdict_wildcard_does_not_hide_a_named_allowance(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_verdict_denial_follows_the_schema),
-        cmocka_unit_test(test_verdict_denial_holds_through_a_parent),
-        cmocka_unit_test(test_verdict_wildcard_does_not_hide_a_named_allowance),
+        cmocka_unit_test(test_decision_denial_follows_the_schema),
+        cmocka_unit_test(test_decision_denial_holds_through_a_parent),
+        cmocka_unit_test(test_decision_wildcard_does_not_hide_a_named_allowance),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
-// verdict_test.c - judges a primary with two copies in every condition, and checks each verdict entry by entry.
-#include "move/storage/loss/verdict.h"
+// assessment_test.c - judges a primary with two copies in every condition, and checks each assessment entry by entry.
+#include "move/storage/loss/assessment.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -59,7 +59,7 @@ static struct ox_gaps gaps_of(unsigned entries)
     return gaps;
 }
 
-static unsigned lost_by(const struct loss_verdict *v)
+static unsigned lost_by(const struct loss_assessment *v)
 {
     unsigned lost = v->ranges.count == 0 ? ALL : 0;
     for (unsigned entry = 0; entry < ENTRIES; entry++)
@@ -76,7 +76,7 @@ static unsigned served_by(const struct situation *s, unsigned locations)
     return served;
 }
 
-static struct loss_verdict judge(const struct situation *s)
+static struct loss_assessment judge(const struct situation *s)
 {
     struct loss_exam exams[LOCATIONS] = {0};
     for (unsigned i = 0; i < LOCATIONS; i++) {
@@ -85,7 +85,7 @@ static struct loss_verdict judge(const struct situation *s)
         e->proof.kind = s->kind;
         e->proof.where = (struct ox_location){s->here >> i & 1U ? HERE : HERE + 1 + i, LEDGER, LEDGER + i};
         e->proof.op.err = c->err;
-        e->proof.verdict = c->err == OX_OK ? DATA_INTACT : c->err == OX_E_TIMEOUT ? DATA_UNREACHABLE : DATA_DAMAGED;
+        e->proof.health = c->err == OX_OK ? DATA_INTACT : c->err == OX_E_TIMEOUT ? DATA_UNREACHABLE : DATA_DAMAGED;
         e->entries = ENTRIES;
         e->whole = c->readable == 0;
         e->holes = gaps_of(e->whole ? 0 : ALL & ~c->readable);
@@ -95,14 +95,14 @@ static struct loss_verdict judge(const struct situation *s)
         e->failure.silent = c->trait == SILENT && !e->whole;
     }
     struct loss_facts facts = {exams, LOCATIONS, HERE, s->rule, gaps_of(s->known), s->refused};
-    struct loss_verdict v = loss_judge(&facts);
+    struct loss_assessment v = loss_judge(&facts);
     ox_gaps_fini(&facts.known);
     for (unsigned i = 0; i < LOCATIONS; i++)
         ox_gaps_fini(&exams[i].holes);
     return v;
 }
 
-static void check_safety(const struct situation *s, const struct loss_verdict *v)
+static void check_safety(const struct situation *s, const struct loss_assessment *v)
 {
     unsigned lost = lost_by(v), dropped = v->steps & (LOSS_STEP_DROP | LOSS_STEP_FORGET) ? s->here : 0;
     unsigned kept = s->known | (served_by(s, ALL & ~dropped) & ~lost);
@@ -122,7 +122,7 @@ static void check_safety(const struct situation *s, const struct loss_verdict *v
         require(s, served_by(s, 1U << v->at) && s->of[v->at]->trait != UNCLOSED, "the new primary can serve");
 }
 
-static void check_progress(const struct situation *s, const struct loss_verdict *v)
+static void check_progress(const struct situation *s, const struct loss_assessment *v)
 {
     unsigned lost = lost_by(v), gone = lost | s->known;
     bool is_plain = !s->refused, is_removed = lost == ALL || (lost && s->kind == OX_ML_KIND_COMPACTED);
@@ -167,7 +167,7 @@ static void test_a_primary_with_two_copies_in_every_condition(void **state)
             break;
         s.kind = rest == 0 ? OX_ML_KIND_COMPACTED : OX_ML_KIND_DATA;
         s.known = rest == 2 ? 4 : 0;
-        struct loss_verdict v = judge(&s);
+        struct loss_assessment v = judge(&s);
         check_safety(&s, &v);
         check_progress(&s, &v);
         actions |= 1U << v.action;

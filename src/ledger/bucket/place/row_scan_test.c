@@ -1,4 +1,4 @@
-// census_test.c - which journals count as needing rows, and whose rows are discarded.
+// row_scan_test.c - which journals count as needing rows, and whose rows are discarded.
 #include <stdio.h>
 
 #include "ledger/bucket/bucket_rows.h"
@@ -51,7 +51,7 @@ static enum ox_err count(struct rig *r, size_t *ret)
     return ox_sim_wait(r->sim, &op);
 }
 
-static void test_census_counts_by_the_node_unless_that_is_damaged(void **state)
+static void test_row_scan_counts_by_the_node_unless_that_is_damaged(void **state)
 {
     struct rig *r = *state;
     const struct {
@@ -76,7 +76,7 @@ static void test_census_counts_by_the_node_unless_that_is_damaged(void **state)
     ox_meta_memory_tree_set_down(r->tree, false);
 }
 
-static void test_census_discards_the_rows_of_one_bucket(void **state)
+static void test_row_scan_discards_the_rows_of_one_bucket(void **state)
 {
     struct rig *r = *state;
     struct ox_op op;
@@ -92,8 +92,8 @@ static void test_census_discards_the_rows_of_one_bucket(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        RIG_TEST(test_census_counts_by_the_node_unless_that_is_damaged),
-        RIG_TEST(test_census_discards_the_rows_of_one_bucket),
+        RIG_TEST(test_row_scan_counts_by_the_node_unless_that_is_damaged),
+        RIG_TEST(test_row_scan_discards_the_rows_of_one_bucket),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

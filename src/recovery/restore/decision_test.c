@@ -1,4 +1,4 @@
-// verdict_test.c - holds the triage to its rules on every combination of facts.
+// decision_test.c - holds the triage to its rules on every combination of facts.
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "recovery/restore/verdict.h"
+#include "recovery/restore/decision.h"
 
 static bool next_bit(unsigned *bits)
 {
@@ -36,20 +36,20 @@ static bool facts_fill(struct triage_facts *f, unsigned bits)
     return bits == 0;
 }
 
-static void check_all(void (*check)(const struct triage_facts *f, enum triage_verdict verdict))
+static void check_all(void (*check)(const struct triage_facts *f, enum triage_decision decision))
 {
     unsigned seen = 0;
     for (struct triage_facts f = {0}; f.stage <= TRIAGE_AT_CHANGES; f.stage++) {
         for (unsigned bits = 0; facts_fill(&f, bits); bits++) {
-            enum triage_verdict verdict = triage_judge(&f);
-            seen |= 1U << verdict;
-            check(&f, verdict);
+            enum triage_decision decision = triage_judge(&f);
+            seen |= 1U << decision;
+            check(&f, decision);
         }
     }
     assert_int_equal(seen, (2U << TRIAGE_OLD_BUCKET) - 1);
 }
 
-// The verdicts that stop a recovery, and whose sentence to the operator would be true.
+// The decisions that stop a recovery, and whose sentence to the operator would be true.
 static unsigned obstacles_of(const struct triage_facts *f)
 {
     bool is_copy = f->other_address || (f->refused_as_copy && !f->has_served && f->stage >= TRIAGE_AT_BUCKETS);
@@ -59,14 +59,14 @@ static unsigned obstacles_of(const struct triage_facts *f)
                       (f->broker_missing && !f->change_lost) << TRIAGE_AWAIT_BROKER);
 }
 
-static void check_obstacles(const struct triage_facts *f, enum triage_verdict verdict)
+static void check_obstacles(const struct triage_facts *f, enum triage_decision decision)
 {
-    if (verdict >= TRIAGE_AWAIT_STORAGE)
-        assert_true(obstacles_of(f) & 1U << verdict);
-    else if (verdict != TRIAGE_SETTLED)
+    if (decision >= TRIAGE_AWAIT_STORAGE)
+        assert_true(obstacles_of(f) & 1U << decision);
+    else if (decision != TRIAGE_SETTLED)
         assert_int_equal(obstacles_of(f), 0);
     if (f->storage_closed) // its kind is unknown, and an outage must not need an operator
-        assert_int_not_equal(verdict, TRIAGE_UNRECORDED);
+        assert_int_not_equal(decision, TRIAGE_UNRECORDED);
 }
 
 static void test_triage_stops_exactly_at_an_obstacle(void **state)
@@ -75,13 +75,13 @@ static void test_triage_stops_exactly_at_an_obstacle(void **state)
     check_all(check_obstacles);
 }
 
-static void check_action(const struct triage_facts *f, enum triage_verdict verdict)
+static void check_action(const struct triage_facts *f, enum triage_decision decision)
 {
     bool shows_loss =
         f->doubt == OX_DOUBT_LOST || f->metadata_behind || f->change_lost || (f->was_stale && !f->restored_since);
     bool may_act = f->stage == TRIAGE_AT_CHANGES && !obstacles_of(f);
-    assert_int_equal(verdict == TRIAGE_RESTORE, may_act && shows_loss);
-    assert_int_equal(verdict == TRIAGE_COMPLETE, may_act && !shows_loss);
+    assert_int_equal(decision == TRIAGE_RESTORE, may_act && shows_loss);
+    assert_int_equal(decision == TRIAGE_COMPLETE, may_act && !shows_loss);
 }
 
 static void test_triage_restores_exactly_after_a_sign_of_loss(void **state)
@@ -91,10 +91,10 @@ static void test_triage_restores_exactly_after_a_sign_of_loss(void **state)
 }
 
 // A broker that found the loss in a bucket would otherwise start again and again, and nobody would restore.
-static void check_settled(const struct triage_facts *f, enum triage_verdict verdict)
+static void check_settled(const struct triage_facts *f, enum triage_decision decision)
 {
     bool own_doubt_remains = f->has_connected && !f->restored_since;
-    assert_int_equal(verdict == TRIAGE_SETTLED,
+    assert_int_equal(decision == TRIAGE_SETTLED,
                      f->stage == TRIAGE_AT_SERVER && f->doubt == OX_DOUBT_NONE && !own_doubt_remains);
 }
 

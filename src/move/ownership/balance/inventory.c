@@ -1,4 +1,4 @@
-// census.c - lists the topics of each namespace, and turns the brokers' shares and zones into moves.
+// inventory.c - lists the topics of each namespace, and turns the brokers' shares and zones into moves.
 //
 // It counts stored topics. The number of loaded ones would change with each move, because idle topics load late.
 #include <stdlib.h>
@@ -12,7 +12,7 @@
 // A namespace of this size is spread by itself, so that its idle topics cannot make up for another's busy ones.
 #define LARGE_TOPICS 100U
 
-struct census {
+struct inventory {
     struct ox_seq seq;
     struct ox_balancer *balancer;
     struct ox_balancer_plan *caller;
@@ -24,15 +24,15 @@ struct census {
     bool is_even;
 };
 
-static struct census *census_of(struct ox_seq *s)
+static struct inventory *inventory_of(struct ox_seq *s)
 {
-    return CONTAINER_OF(s, struct census, seq);
+    return CONTAINER_OF(s, struct inventory, seq);
 }
 
 // ---- planning
 
 // A move for the measured load holds until a broker starts. An operator's move holds for the grace period.
-static bool census_bundle_stays(const struct ox_balancer *b, const struct ox_bundle_view *bundle, uint64_t started_ms)
+static bool inventory_bundle_stays(const struct ox_balancer *b, const struct ox_bundle_view *bundle, uint64_t started_ms)
 {
     const char *why = bundle->reason;
     if (reason_is(why, REASON_OVERLOADED) || reason_is(why, REASON_UNDERLOADED) || reason_is(why, REASON_SPLIT))
@@ -93,13 +93,13 @@ static void pool_add(struct pool *pool, const struct ox_balancer *b, struct shar
                 (struct share_bundle){.ns = ns,
                                       .range = view->range,
                                       .owner = owner,
-                                      .stays = census_bundle_stays(b, view, pool->started_ms),
+                                      .stays = inventory_bundle_stays(b, view, pool->started_ms),
                                       .in_grace = decisions_in_grace(b, view)};
     }
 }
 
 // Adds the traffic of the busy topics to `rates`, and returns that of all topics.
-static double census_sum_rates(const struct ox_balancer *b, struct tally *rates)
+static double inventory_sum_rates(const struct ox_balancer *b, struct tally *rates)
 {
     double total = 0;
     INPUT_EACH(b, INPUT_REPORTS, broker) {
@@ -110,7 +110,7 @@ static double census_sum_rates(const struct ox_balancer *b, struct tally *rates)
     return total;
 }
 
-static void census_plan_zones(struct census *c, struct pool *pool)
+static void inventory_plan_zones(struct inventory *c, struct pool *pool)
 {
     const struct ox_balancer *b = c->balancer;
     OX_CLEANUP(ox_free_ptr)
@@ -121,7 +121,7 @@ static void census_plan_zones(struct census *c, struct pool *pool)
                        .ns = pool->zoned,
                        .names = c->zoned.names,
                        .rates = &rates,
-                       .bytes_per_s = b->settings.split.enabled ? census_sum_rates(b, &rates) : 0,
+                       .bytes_per_s = b->settings.split.enabled ? inventory_sum_rates(b, &rates) : 0,
                        .zones = zones,
                        .bundles_max = (size_t)b->settings.split.zone_bundles_max,
                        .overloaded = b->settings.shed.overloaded};
@@ -141,10 +141,10 @@ static void census_plan_zones(struct census *c, struct pool *pool)
 }
 
 // Also frees the pool.
-static void census_plan_pool(struct census *c, struct pool *pool)
+static void inventory_plan_pool(struct inventory *c, struct pool *pool)
 {
     if (pool->zoned && !pool->is_unsettled)
-        census_plan_zones(c, pool);
+        inventory_plan_zones(c, pool);
     size_t zone_moves = pool->share.move_count;
     c->is_even &= !pool->is_unsettled && share_plan(&pool->share);
     for (size_t i = 0; i < pool->share.move_count; i++) {
@@ -162,7 +162,7 @@ static void census_plan_pool(struct census *c, struct pool *pool)
     ox_free(pool->share.brokers);
 }
 
-static void census_plan(struct census *c)
+static void inventory_plan(struct inventory *c)
 {
     struct pool small = pool_of_brokers(c->balancer);
     c->is_even = true;
@@ -175,14 +175,14 @@ static void census_plan(struct census *c)
         }
         struct pool large = pool_of_brokers(c->balancer);
         pool_add(&large, c->balancer, ns);
-        census_plan_pool(c, &large);
+        inventory_plan_pool(c, &large);
     }
-    census_plan_pool(c, &small);
+    inventory_plan_pool(c, &small);
 }
 
 // ---- listing
 
-static ox_step census_list(struct ox_seq *s);
+static ox_step inventory_list(struct ox_seq *s);
 
 static int hash_compare(const void *left, const void *right)
 {
@@ -190,9 +190,9 @@ static int hash_compare(const void *left, const void *right)
     return (a > b) - (a < b);
 }
 
-static ox_step census_listed(struct ox_seq *s)
+static ox_step inventory_listed(struct ox_seq *s)
 {
-    struct census *c = census_of(s);
+    struct inventory *c = inventory_of(s);
     struct share_namespace *ns = &c->namespaces[c->listed++];
     ns->count = c->topics.count;
     ns->hashes = ox_calloc(ns->count + 1, sizeof *ns->hashes);
@@ -203,31 +203,31 @@ static ox_step census_listed(struct ox_seq *s)
         c->zoned = c->topics;
     else
         ox_topics_list_fini(&c->topics);
-    return s->err == OX_OK || s->err == OX_E_NAMESPACE_NOT_FOUND ? OX_GOTO(s, census_list) : OX_FINISH(s, s->err);
+    return s->err == OX_OK || s->err == OX_E_NAMESPACE_NOT_FOUND ? OX_GOTO(s, inventory_list) : OX_FINISH(s, s->err);
 }
 
-static ox_step census_list(struct ox_seq *s)
+static ox_step inventory_list(struct ox_seq *s)
 {
-    struct census *c = census_of(s);
+    struct inventory *c = inventory_of(s);
     if (c->balancer->closing || c->balancer->shard->state != OX_SHARD_RUNNING)
         return OX_FINISH(s, OX_E_SHUTDOWN);
     if (c->listed == c->count)
         return OX_FINISH(s, OX_OK);
     c->topics = (struct ox_topics_list){0};
-    ox_seq_bind(s, &c->topics.op, "balancer.census.list");
+    ox_seq_bind(s, &c->topics.op, "balancer.inventory.list");
     ox_topics_list(c->balancer->shard, &c->topics, c->namespaces[c->listed].name);
-    return OX_WAIT(s, census_listed);
+    return OX_WAIT(s, inventory_listed);
 }
 
 // A namespace with a placement policy is not meant to be on all brokers.
-static ox_step census_choose_namespaces(struct ox_seq *s)
+static ox_step inventory_choose_namespaces(struct ox_seq *s)
 {
-    struct census *c = census_of(s);
+    struct inventory *c = inventory_of(s);
     const struct ox_balancer *b = c->balancer;
     size_t count;
     ox_free(ox_ownership_members(b->ownership, &count));
     if (count < 2 || b->shard->owners.guest)
-        return OX_GOTO(s, census_list);
+        return OX_GOTO(s, inventory_list);
     OX_CLEANUP(ox_free_ptr)
     struct ox_bundle_view *bundles = ox_ownership_bundles(b->ownership, NULL, &count);
     OX_CLEANUP(tally_fini)
@@ -237,16 +237,16 @@ static ox_step census_choose_namespaces(struct ox_seq *s)
     TALLY_EACH(&names, ns)
         if (!placement_isolation(b, ns->name) && !placement_group(b, ns->name))
             *OX_APPEND(c->namespaces, c->count, c->cap) = (struct share_namespace){.name = ox_strdup(ns->name)};
-    return OX_GOTO(s, census_list);
+    return OX_GOTO(s, inventory_list);
 }
 
 // Without the lists, the plan rests on the measured load alone.
-static void census_done(struct ox_seq *s, enum ox_err err)
+static void inventory_done(struct ox_seq *s, enum ox_err err)
 {
-    struct census *c = census_of(s);
+    struct inventory *c = inventory_of(s);
     struct ox_balancer *b = c->balancer;
     if (err == OX_OK)
-        census_plan(c);
+        inventory_plan(c);
     c->caller->plan = b->closing ? NULL : decisions_plan_load(b);
     if (c->caller->plan)
         plan_rank(c->caller->plan, &c->proposal);
@@ -260,7 +260,7 @@ static void census_done(struct ox_seq *s, enum ox_err err)
     proposal_fini(&c->proposal);
     ox_topics_list_fini(&c->zoned);
     ox_free(c);
-    b->censuses--;
+    b->inventories--;
     shard_work_end(b->shard);
     balancer_check_idle(b);
 }
@@ -272,10 +272,10 @@ void ox_balancer_plan(struct ox_balancer *b, struct ox_balancer_plan *op)
         ox_op_complete(&op->op, OX_E_SHUTDOWN);
         return;
     }
-    struct census *c = ox_malloc(sizeof *c);
-    *c = (struct census){.balancer = b, .caller = op};
+    struct inventory *c = ox_malloc(sizeof *c);
+    *c = (struct inventory){.balancer = b, .caller = op};
     ox_op_begin(&op->op);
-    b->censuses++;
+    b->inventories++;
     shard_work_begin(b->shard);
-    ox_seq_start(&c->seq, b->shard->loop, "balancer.census", census_choose_namespaces, census_done);
+    ox_seq_start(&c->seq, b->shard->loop, "balancer.inventory", inventory_choose_namespaces, inventory_done);
 }

@@ -1,6 +1,6 @@
-// verdict.h - reads the locations of a ledger and judges them, for `give-up` and for a restore of the metadata.
-#ifndef MOVE_STORAGE_LOSS_VERDICT_H
-#define MOVE_STORAGE_LOSS_VERDICT_H
+// assessment.h - reads the locations of a ledger and judges them, for `give-up` and for a restore of the metadata.
+#ifndef MOVE_STORAGE_LOSS_ASSESSMENT_H
+#define MOVE_STORAGE_LOSS_ASSESSMENT_H
 
 #include "move/storage/copy/proof.h"
 
@@ -16,8 +16,8 @@ struct loss_failure {
 
 struct loss_exam {
     struct ox_op op;         // OK, or an error that says nothing about the ledger, such as SHUTDOWN or ACCESS
-    struct data_proof proof; // in: from data_proof_of. Result: the verdict and its cause
-    bool verdict_only;       // in: it ends at the first failure, and only `proof` is a result
+    struct data_proof proof; // in: from data_proof_of. Result: the health and its cause
+    bool health_only;        // in: it ends at the first failure, and only `proof` is a result
     bool served_only;        // in: it reads only what readers get. It may add to proof.gaps, which the caller frees
     int64_t entries;         // result: on record, or else as a closed ledger says; -1: not known
     uint64_t bytes;          // result: as a closed ledger says, or 0
@@ -51,7 +51,7 @@ static inline bool loss_is_refusal(enum ox_err err)
     return err == OX_E_BUCKET_DENIED || err == OX_E_BUCKET_MISCONFIGURED;
 }
 
-// ---- verdict.c: what to do about one ledger. No I/O.
+// ---- assessment.c: what to do about one ledger. No I/O.
 
 // What happens to the entries that only the named storage can read.
 enum loss_rule {
@@ -60,7 +60,7 @@ enum loss_rule {
     LOSS_RULE_RELEASE, // unregister: they keep the storage from being released
 };
 struct loss_facts {
-    // The primary's, then the copies'. One that was not read has the verdict DATA_INTERRUPTED. That is allowed if another
+    // The primary's, then the copies'. One that was not read has the health DATA_INTERRUPTED. That is allowed if another
     // is intact, and for the copies elsewhere of a primary elsewhere.
     const struct loss_exam *exams;
     size_t count;
@@ -84,7 +84,7 @@ enum loss_action {
 };
 // What is to be done about a ledger, in the order of execution.
 enum loss_step {
-    LOSS_STEP_READ = 1U << 0U,    // it has no verdict yet
+    LOSS_STEP_READ = 1U << 0U,    // it has no assessment yet
     LOSS_STEP_CONFIRM = 1U << 1U, // the failed requests are repeated before a release changes anything
     LOSS_STEP_PROMOTE = 1U << 2U, // a copy becomes primary
     LOSS_STEP_FORGET = 1U << 3U,  // a schema version, or the copies in the storage, are given up
@@ -94,14 +94,14 @@ enum loss_step {
 };
 #define LOSS_STEPS_LOSING (LOSS_STEP_FORGET | LOSS_STEP_GIVE_UP)
 
-struct loss_verdict {
+struct loss_assessment {
     enum loss_action action;
     unsigned steps;        // of enum loss_step
     size_t at;             // the location that is primary afterwards, or the one for which the ledger is left
     struct ox_gaps ranges; // LOSS_LEDGER: the entries that are lost; none: all. The caller frees it
 };
 // Decides about one ledger. Only LOSS_RULE_WHOLE gives up an entry that some location can serve.
-struct loss_verdict loss_judge(const struct loss_facts *f);
+struct loss_assessment loss_judge(const struct loss_facts *f);
 // True if each entry of `ranges` is in `a` or in `b`.
 bool loss_is_within(const struct ox_gaps *ranges, const struct ox_gaps *a, const struct ox_gaps *b);
 // Adds all of `ranges` to `to`.

@@ -1,4 +1,4 @@
-// survey.c - compares the buckets' records with the metadata's receipts: in an audit, and for a restore.
+// comparison.c - compares the buckets' records with the metadata's receipts: in an audit, and for a restore.
 //
 // A receipt commits before its record is stored. So it is read after the listing, and other brokers may run meanwhile.
 #include <stdio.h>
@@ -10,11 +10,11 @@
 #define AUDIT_INTERVAL_NS (3600 * OX_SEC)
 #define AUDIT_RETRY_NS (10 * OX_SEC)
 
-enum survey_goal { SURVEY_AUDIT, SURVEY_PREVIEW, SURVEY_REVIEW, SURVEY_SETTLE };
+enum comparison_goal { COMPARISON_AUDIT, COMPARISON_PREVIEW, COMPARISON_REVIEW, COMPARISON_SETTLE };
 
-struct survey {
+struct comparison {
     struct changes_job job;
-    enum survey_goal goal;
+    enum comparison_goal goal;
     uint32_t slot;
     size_t at; // in the list that the current step works through
     struct ox_json_walk walk;
@@ -35,7 +35,7 @@ struct survey {
 static ox_step bucket_begin(struct ox_seq *s);
 
 // Walks on to the next series whose receipt is too low, as far as it has been read.
-static bool survey_next_behind(struct survey *v)
+static bool comparison_next_behind(struct comparison *v)
 {
     for (json_t *last; ox_json_walk_next(&v->walk, &v->series, &last);)
         if (json_integer_value(last) > ox_json_int(v->receipts, v->series))
@@ -47,8 +47,8 @@ static bool survey_next_behind(struct survey *v)
 
 static ox_step settle_receipts(struct ox_seq *s)
 {
-    struct survey *v = changes_job_of(s);
-    if (!survey_next_behind(v))
+    struct comparison *v = changes_job_of(s);
+    if (!comparison_next_behind(v))
         return OX_FINISH(s, OX_OK);
     json_auto_t *receipt = json_pack("{s:I}", "last", ox_json_int(v->newest, v->series));
     changes_put(&v->job, &v->put, ox_asprintf(RECEIPT_PATH, v->series), receipt, 0);
@@ -57,7 +57,7 @@ static ox_step settle_receipts(struct ox_seq *s)
 
 static enum ox_err settle_edit(struct ox_meta_update *u)
 {
-    const struct survey *v = CONTAINER_OF(u, struct survey, update);
+    const struct comparison *v = CONTAINER_OF(u, struct comparison, update);
     struct ox_buf value;
     bool writes = lost_change_repeat(&v->lost.items[v->at - 1], u->exists ? &u->value : NULL, &value);
     return writes ? ox_meta_update_put(u, value) : OX_OK;
@@ -65,7 +65,7 @@ static enum ox_err settle_edit(struct ox_meta_update *u)
 
 static ox_step settle_repeat(struct ox_seq *s)
 {
-    struct survey *v = changes_job_of(s);
+    struct comparison *v = changes_job_of(s);
     const struct changes *c = v->job.state->owner;
     while (v->at < v->lost.count && !lost_changes_allow_repeat(&v->lost, &v->lost.items[v->at]))
         v->at++;
@@ -78,11 +78,11 @@ static ox_step settle_repeat(struct ox_seq *s)
     return OX_THEN(s, settle_repeat);
 }
 
-static ox_step survey_conclude(struct ox_seq *s)
+static ox_step comparison_conclude(struct ox_seq *s)
 {
-    struct survey *v = changes_job_of(s);
+    struct comparison *v = changes_job_of(s);
     struct changes *c = v->job.state->owner;
-    for (v->walk = ox_json_walk_start(v->newest); survey_next_behind(v);)
+    for (v->walk = ox_json_walk_start(v->newest); comparison_next_behind(v);)
         records_list_lost(json_object_get(v->records, v->series), ox_json_int(v->receipts, v->series),
                           ox_json_int(v->newest, v->series), &v->lost);
     lost_changes_fini(&c->all_lost);
@@ -90,7 +90,7 @@ static ox_step survey_conclude(struct ox_seq *s)
         lost_changes_add(&c->all_lost, *change);
     ox_str_fini(&c->lost);
     lost_changes_describe(&v->lost, &c->lost);
-    if (v->goal == SURVEY_SETTLE)
+    if (v->goal == COMPARISON_SETTLE)
         return c->lost.len > 0 && c->state->clean_storages == c->router->count ? OX_FINISH(s, OX_E_BUSY)
                                                                                : OX_GOTO(s, settle_repeat);
     ox_str_fini(&c->missing);
@@ -104,7 +104,7 @@ static ox_step survey_conclude(struct ox_seq *s)
 
 static ox_step bucket_end(struct ox_seq *s)
 {
-    struct survey *v = changes_job_of(s);
+    struct comparison *v = changes_job_of(s);
     ox_place_users_fini(&v->users);
     v->users = (struct ox_place_users){0};
     ox_kv_fini(&v->list.names);
@@ -115,10 +115,10 @@ static ox_step bucket_end(struct ox_seq *s)
 
 static ox_step bucket_audit(struct ox_seq *s)
 {
-    struct survey *v = changes_job_of(s);
+    struct comparison *v = changes_job_of(s);
     const struct changes_state *c = v->job.state;
     v->walk = ox_json_walk_start(v->newest);
-    if (survey_next_behind(v)) {
+    if (comparison_next_behind(v)) {
         ox_meta_declare_stale(c->owner->meta, CHANGES_LOST);
         return OX_FINISH(s, OX_E_CONFLICT);
     }
@@ -129,7 +129,7 @@ static ox_step bucket_audit(struct ox_seq *s)
     return OX_WAIT(s, bucket_end);
 }
 
-static void survey_add_record(struct survey *v, const char *series, json_t *record)
+static void comparison_add_record(struct comparison *v, const char *series, json_t *record)
 {
     if (!json_object_get(v->records, series))
         json_object_set_new(v->records, series, json_array());
@@ -139,13 +139,13 @@ static void survey_add_record(struct survey *v, const char *series, json_t *reco
 // A record that is damaged or gone counts as a change without a name.
 static ox_step bucket_read_records(struct ox_seq *s)
 {
-    struct survey *v = changes_job_of(s);
+    struct comparison *v = changes_job_of(s);
     char series[SERIES_BYTES] = "";
     if (v->at > 0 && s->err != OX_OK && s->err != OX_E_NOT_FOUND)
         return OX_FINISH(s, s->err);
     json_auto_t *record = ox_json_parse_take(&v->call.data);
     if (record && record_parse_name(v->call.name, series))
-        survey_add_record(v, series, record);
+        comparison_add_record(v, series, record);
     while (v->at < v->list.names.count) {
         const char *name = v->list.names.pairs[v->at++].key;
         json_int_t last = record_parse_name(name, series);
@@ -162,9 +162,9 @@ static ox_step bucket_receipt_read(struct ox_seq *s);
 
 static ox_step bucket_read_receipts(struct ox_seq *s)
 {
-    struct survey *v = changes_job_of(s);
-    if (!survey_next_behind(v))
-        return v->goal == SURVEY_AUDIT ? OX_GOTO(s, bucket_audit) : OX_GOTO(s, bucket_read_records);
+    struct comparison *v = changes_job_of(s);
+    if (!comparison_next_behind(v))
+        return v->goal == COMPARISON_AUDIT ? OX_GOTO(s, bucket_audit) : OX_GOTO(s, bucket_read_records);
     ox_seq_bind(s, &v->get.op, "changes.receipt");
     ox_meta_getf(v->job.state->owner->meta, &v->get, RECEIPT_PATH, v->series);
     return OX_WAIT(s, bucket_receipt_read);
@@ -172,7 +172,7 @@ static ox_step bucket_read_receipts(struct ox_seq *s)
 
 static ox_step bucket_receipt_read(struct ox_seq *s)
 {
-    struct survey *v = changes_job_of(s);
+    struct comparison *v = changes_job_of(s);
     if (s->err != OX_OK && s->err != OX_E_NOT_FOUND)
         return OX_FINISH(s, s->err);
     json_auto_t *receipt = ox_json_parse_take(&v->get.value);
@@ -184,9 +184,9 @@ static ox_step bucket_receipt_read(struct ox_seq *s)
 // directory are compared all the same.
 static ox_step bucket_listed(struct ox_seq *s)
 {
-    struct survey *v = changes_job_of(s);
+    struct comparison *v = changes_job_of(s);
     char series[SERIES_BYTES] = "";
-    if (s->err != OX_OK && s->err != OX_E_PLACE_CLOSED && v->goal != SURVEY_AUDIT)
+    if (s->err != OX_OK && s->err != OX_E_PLACE_CLOSED && v->goal != COMPARISON_AUDIT)
         return OX_FINISH(s, s->err);
     if (s->err != OX_OK) {
         OX_CLEANUP(ox_free_ptr)
@@ -207,11 +207,11 @@ static ox_step bucket_listed(struct ox_seq *s)
 // A restore that goes on without a missing broker clears that one too, so that no later one waits for it.
 static ox_step bucket_clear_processes(struct ox_seq *s)
 {
-    struct survey *v = changes_job_of(s);
+    struct comparison *v = changes_job_of(s);
     const struct changes_state *c = v->job.state;
     while (v->at < v->users.heard_ms.count) {
         const char *process = v->users.heard_ms.pairs[v->at++].key;
-        if (ox_json_index(c->processes, process) >= 0 || (v->goal == SURVEY_SETTLE && c->owner->missing.len > 0)) {
+        if (ox_json_index(c->processes, process) >= 0 || (v->goal == COMPARISON_SETTLE && c->owner->missing.len > 0)) {
             snprintf(v->call.name, sizeof v->call.name, MARKER_CLEARED "%s", process);
             changes_call(&v->job, &v->call, v->slot, OX_SIDE_PUT);
             return OX_THEN(s, bucket_clear_processes);
@@ -223,7 +223,7 @@ static ox_step bucket_clear_processes(struct ox_seq *s)
 
 static ox_step bucket_upload(struct ox_seq *s)
 {
-    struct survey *v = changes_job_of(s);
+    struct comparison *v = changes_job_of(s);
     ox_seq_bind(s, &v->step, "changes.review.upload");
     upload_records(v->job.state, &v->step, v->slot, v->job.state->deferred);
     return OX_THEN(s, bucket_clear_processes);
@@ -231,15 +231,16 @@ static ox_step bucket_upload(struct ox_seq *s)
 
 static ox_step bucket_begin(struct ox_seq *s)
 {
-    struct survey *v = changes_job_of(s);
+    struct comparison *v = changes_job_of(s);
     const struct changes_state *c = v->job.state;
     const struct ox_router *router = c->owner->router;
     v->at = 0;
     while (v->slot < router->count && !changes_is_bucket(c, v->slot))
         v->slot++;
     if (v->slot == router->count)
-        return v->goal == SURVEY_AUDIT ? OX_FINISH(s, OX_OK) : OX_GOTO(s, survey_conclude);
-    if (v->goal == SURVEY_AUDIT || v->goal == SURVEY_PREVIEW || !changes_on_postgres(c) || !ox_router_place(router, v->slot))
+        return v->goal == COMPARISON_AUDIT ? OX_FINISH(s, OX_OK) : OX_GOTO(s, comparison_conclude);
+    if (v->goal == COMPARISON_AUDIT || v->goal == COMPARISON_PREVIEW || !changes_on_postgres(c) ||
+        !ox_router_place(router, v->slot))
         return OX_GOTO(s, bucket_clear_processes);
     ox_seq_bind(s, &v->users.op, "changes.users");
     ox_place_users(ox_router_place(router, v->slot), &v->users);
@@ -248,9 +249,9 @@ static ox_step bucket_begin(struct ox_seq *s)
 
 // ---- the calls
 
-static void survey_fini(void *job)
+static void comparison_fini(void *job)
 {
-    struct survey *v = job;
+    struct comparison *v = job;
     bool complete = v->job.seq.err == OX_OK && json_object_size(v->missing) == 0;
     uint64_t due_ns = ox_now_ns(v->job.seq.loop) + (complete ? AUDIT_INTERVAL_NS : AUDIT_RETRY_NS);
     v->job.state->audit_due_ns = OX_MIN(v->job.state->audit_due_ns, due_ns);
@@ -262,10 +263,10 @@ static void survey_fini(void *job)
     ox_kv_fini(&v->list.names);
 }
 
-static void survey_start(struct changes_state *c, struct ox_op *op, enum survey_goal goal)
+static void comparison_start(struct changes_state *c, struct ox_op *op, enum comparison_goal goal)
 {
-    OX_ASSERT(c->owner->restoring == (goal != SURVEY_AUDIT));
-    struct survey *v = changes_job_start(c, sizeof *v, op, bucket_begin, survey_fini);
+    OX_ASSERT(c->owner->restoring == (goal != COMPARISON_AUDIT));
+    struct comparison *v = changes_job_start(c, sizeof *v, op, bucket_begin, comparison_fini);
     c->audit_due_ns = OX_FOREVER;
     v->goal = goal;
     v->newest = json_copy(c->known);
@@ -273,25 +274,25 @@ static void survey_start(struct changes_state *c, struct ox_op *op, enum survey_
     v->records = json_object();
     v->missing = json_object();
     OX_JSON_MEMBERS(c->deferred, series, record)
-        survey_add_record(v, series, record);
+        comparison_add_record(v, series, record);
 }
 
-void survey_audit(struct changes_state *c, struct ox_op *op)
+void comparison_audit(struct changes_state *c, struct ox_op *op)
 {
-    survey_start(c, op, SURVEY_AUDIT);
+    comparison_start(c, op, COMPARISON_AUDIT);
 }
 
 void changes_preview(struct changes *c, struct ox_op *op)
 {
-    survey_start(c->state, op, SURVEY_PREVIEW);
+    comparison_start(c->state, op, COMPARISON_PREVIEW);
 }
 
 void changes_review(struct changes *c, struct ox_op *op)
 {
-    survey_start(c->state, op, SURVEY_REVIEW);
+    comparison_start(c->state, op, COMPARISON_REVIEW);
 }
 
 void changes_settle(struct changes *c, struct ox_op *op)
 {
-    survey_start(c->state, op, SURVEY_SETTLE);
+    comparison_start(c->state, op, COMPARISON_SETTLE);
 }

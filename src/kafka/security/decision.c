@@ -1,4 +1,4 @@
-// verdict.c - what the ACLs say about a request on any port.
+// decision.c - what the ACLs say about a request on any port.
 #include <string.h>
 
 #include "base/text.h"
@@ -226,10 +226,10 @@ static const struct oxk_access_record_acl *inquiry_translate(const struct inquir
     return denial || target->all || target->denies_only ? denial : request_allowance(q, request, target->topic);
 }
 
-// ---- The verdict
+// ---- The decision
 
-static void verdict_explain(const struct oxk_access_record_acl *acl, const struct target *target,
-                            const struct ox_auth_request *request, struct ox_str *rule)
+static void decision_explain(const struct oxk_access_record_acl *acl, const struct target *target,
+                             const struct ox_auth_request *request, struct ox_str *rule)
 {
     ox_str_adds(rule, "Kafka ACL: ");
     ox_acl_format(acl, rule);
@@ -241,8 +241,8 @@ static void verdict_explain(const struct oxk_access_record_acl *acl, const struc
         ox_str_addf(rule, "; %s shares that topic's schema", request->topic);
 }
 
-enum ox_auth_acl_verdict ox_kafka_acls_match(const struct ox_auth_acls *acls, const struct ox_names *names,
-                                             const char *peer, const struct ox_auth_request *request, struct ox_str *rule)
+enum ox_auth_acl_decision ox_kafka_acls_match(const struct ox_auth_acls *acls, const struct ox_names *names,
+                                              const char *peer, const struct ox_auth_request *request, struct ox_str *rule)
 {
     const struct ox_acl_action *action = request->kafka;
     OX_CLEANUP(target_fini)
@@ -260,6 +260,6 @@ enum ox_auth_acl_verdict ox_kafka_acls_match(const struct ox_auth_acls *acls, co
     if (!acl)
         return OX_AUTH_ACL_NONE;
     if (rule)
-        verdict_explain(acl, &target, request, rule);
+        decision_explain(acl, &target, request, rule);
     return acl_denies(acl) ? OX_AUTH_ACL_DENY : OX_AUTH_ACL_ALLOW;
 }
