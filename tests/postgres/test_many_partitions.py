@@ -67,6 +67,7 @@ def test_a_large_bundle_moves_in_parts_with_few_writes_for_each_partition(broker
 @pytest.mark.soak
 def test_a_broker_of_the_previous_release_gives_a_share_to_a_new_leader(brokers):
     def is_even():
+        new.ctl("brokers", "balance", status=None)  # a round moves one part, and is refused while a move runs
         partitions = admin.list_topics(TOPIC, DEADLINE).topics[TOPIC].partitions.values()
         shares = collections.Counter(partition.leader for partition in partitions)
         return len(shares) == 2 and min(shares.values()) >= 0.4 * PARTITIONS
