@@ -158,7 +158,7 @@ static inline int64_t append(struct kafka_world *w, struct ox_partition *p, enum
     ox_partition_append(p, &append);
     rig_wait(&w->rig, &append.op);
     ox_buf_unref(&give_batch);
-    return append.verdict.code ? -append.verdict.code : append.base_offset;
+    return append.check_result.code ? -append.check_result.code : append.base_offset;
 }
 #define SEND(w, partition, from, spec) append(w, PART(w, partition), OX_FROM_PRODUCER, batch_of(&(w)->rig, from, spec))
 #define COMMIT(w, partition, id) \
