@@ -1,11 +1,20 @@
 """Upgrades of the stored routines and of the server, and brokers of a release that is too old."""
 
+import hashlib
 import json
+import re
+from pathlib import Path
 
 import pytest
 from store_rows import break_guard, call, expect_advice, open_writer
 from store_shell import PATIENCE
 from waiting import wait_for
+
+
+def test_the_routines_change_only_with_their_edition():
+    """An edition names one text, whichever release has installed it."""
+    text = (Path(__file__).parents[2] / "src/metastore/postgres/routines.sql").read_text()
+    assert hashlib.sha256(" ".join(re.sub("--.*", "", text).split()).encode()).hexdigest()[:16] == "0a947f6790160feb"
 
 
 def test_broker_refuses_to_join_an_old_release_until_that_has_stopped(brokers, stores, postgres, url, schema):

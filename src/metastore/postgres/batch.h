@@ -7,7 +7,7 @@
 //   check, put, delete   an edit; a put is an import if stat.version is not negative
 //   end                  ends the session stat.version, if its count of renewals is `expected` or that is negative
 //   survey               renews the caller's session, and lists all sessions
-//   recover              `path` is inspect, trust or exclude; answered like a get, with the doubt and then 1
+//   recover              `path` is inspect, trust or exclude; answered like a get, with the doubt and an unused number
 //   install              runs `value`, which is rows.sql; answered like a get
 //
 // The reply is a sequence of items: those of each call that has run, then the head, then the result of a survey.

@@ -29,7 +29,7 @@ FROM (VALUES
 ) AS wanted (name, value)
 WHERE current_setting(name, true) IS NOT NULL;
 
-SET oxbow.previews = 1; -- without it, the routines of release 0.6.0 flag a promoted server when a restore connects
+SET oxbow.previews = 1; -- see oxbow_find_loss
 
 DO $$
 DECLARE

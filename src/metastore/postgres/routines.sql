@@ -4,6 +4,10 @@
 -- signatures and adds no object, because pg_restore --clean of an older dump could not drop the schema otherwise.
 -- New arguments are therefore settings of the connection (see prepare.sql).
 --
+-- Stored by 0.6.0: this edition. It has cases for sessions of 0.3.0 and 0.4.0, whose settings are NULL. They must stay
+-- while a broker installs its routines before it checks the live brokers, or a refused start would take them away from
+-- a cluster that still needs them.
+--
 -- While an old snapshot is open, `id = x` visits every version that the row has had since. Frequent statements use
 -- `id BETWEEN x AND x ORDER BY id DESC LIMIT 1` instead, and update by ctid under a lock. That scans the index backward
 -- and stops at the visible version, which is usually on the table's last page.
@@ -16,6 +20,10 @@
 DO $$
 BEGIN
     PERFORM FROM oxbow_head WHERE id = 1 FOR UPDATE;
+    -- The first edition kept no ended sessions. This row stands for them.
+    INSERT INTO oxbow_sessions SELECT -1, 0, 0, 0, 0
+    WHERE to_regproc('oxbow_run') IS NOT NULL AND obj_description(to_regproc('oxbow_run'), 'pg_proc') IS NULL
+    ON CONFLICT DO NOTHING;
 END $$;
 
 -- ---- The tree. An edit that fails raises the name of its error.
@@ -213,9 +221,14 @@ RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
     recovering boolean := current_setting('oxbow.recovering', true) IS NOT DISTINCT FROM '1';
     has_evidence boolean := nullif(current_setting('oxbow.has_evidence', true), '');
+    is_old_release boolean := has_evidence IS NULL;
     promoted boolean := oxbow_timeline() > head.timeline;
-    repaired boolean := seen_timeline BETWEEN 1 AND head.restored_timeline - 1;
+    repaired boolean := NOT is_old_release AND seen_timeline BETWEEN 1 AND head.restored_timeline - 1;
 BEGIN
+    -- Such a session checks the format before it has the head lock, so the rows may have been installed since.
+    IF is_old_release AND EXISTS (SELECT FROM oxbow_format WHERE version > 1) THEN
+        RAISE SQLSTATE 'OX001' USING MESSAGE = 'the tables have a newer format; upgrade Oxbow';
+    END IF;
     IF seen >= 0 AND NOT oxbow_has_revision(seen, seen_token) THEN
         -- Without one of the three signs, the tables may have been restored, or belong to another cluster.
         IF NOT recovering AND NOT repaired AND (
@@ -223,10 +236,14 @@ BEGIN
             OR (oxbow_has_revision(0, seen_token) AND seen_timeline BETWEEN head.restored_timeline AND head.timeline - 1)
         ) THEN
             UPDATE oxbow_head SET has_lost = true WHERE id = 1;
+            INSERT INTO oxbow_sessions SELECT -caller, 0, 0, 0, 0 WHERE is_old_release ON CONFLICT DO NOTHING;
         END IF;
         RETURN format('the server is at revision %s, and lacks the revision %s that this broker has seen',
                       head.revision, seen);
     ELSIF oxbow_is_restoring() THEN -- the timeline stays, so a restore that does not finish leaves the doubt behind
+        -- A restore with `oxbow.previews` sets this flag itself, once its plan is accepted.
+        UPDATE oxbow_head SET has_lost = true WHERE id = 1 AND promoted AND NOT head.synchronous AND NOT recovering
+            AND current_setting('oxbow.previews', true) IS DISTINCT FROM '1';
         RETURN NULL;
     ELSIF head.table_id <> to_regclass('oxbow_head') THEN
         RETURN 'the tables were loaded from a dump, which lacks any later commits';
@@ -235,7 +252,7 @@ BEGIN
     ELSIF seen < 0 AND promoted AND NOT head.synchronous THEN
         RETURN format('the server was promoted while no broker was connected (timeline %s, formerly %s), and nothing '
                       'in the database shows whether it has every commit', oxbow_timeline(), head.timeline);
-    ELSIF has_evidence THEN
+    ELSIF has_evidence AND NOT EXISTS (SELECT FROM oxbow_sessions WHERE connection >> 48 = 0) THEN
         UPDATE oxbow_sessions SET must_vouch = false WHERE id > 0 AND must_vouch;
     ELSIF promoted AND NOT head.synchronous THEN
         IF EXISTS (SELECT FROM oxbow_sessions WHERE id < 0 AND id <> -caller AND must_vouch) THEN
@@ -408,8 +425,10 @@ BEGIN
         SELECT string_agg(oxbow_event('-', path), '') INTO events FROM deleted;
         UPDATE oxbow_head SET has_lost = true WHERE id = 1 AND ended.must_vouch; -- nobody knows what it had written
         INSERT INTO oxbow_sessions
-        SELECT -target, 0, 0, ended.connection, 0, true FROM oxbow_head
-        WHERE id = 1 AND ended.connection >> 48 <> 3 AND oxbow_timeline() > timeline
+        SELECT -target, 0, 0, ended.connection, 0, (oxbow_timeline() > timeline) IS TRUE FROM oxbow_head
+        WHERE id = 1 AND ended.connection >> 48 <> 3
+          AND (recovering OR has_lost OR table_id <> tableoid OR oxbow_timeline() > timeline
+               OR EXISTS (SELECT FROM oxbow_sessions WHERE id > 0 AND must_vouch))
         ON CONFLICT DO NOTHING;
     END IF;
     RETURN events;
@@ -550,6 +569,7 @@ DECLARE
     applied integer;
     last_part integer;
     repeats boolean;
+    upgraded boolean;
     doubt integer;
 BEGIN
     FOR i IN 1 .. cardinality(steps) LOOP
@@ -591,7 +611,9 @@ BEGIN
         ELSIF step.kind = 'install' THEN
             BEGIN
                 item := oxbow_item('n', '') || oxbow_item('d', 'OK');
-                IF EXISTS (SELECT FROM oxbow_format WHERE version = 1) OR to_regclass('oxbow_rows') IS NULL THEN
+                IF EXISTS (SELECT FROM oxbow_sessions WHERE id > 0 AND connection >> 48 = 0) THEN
+                    item := oxbow_item('d', 'CONFLICT');
+                ELSIF EXISTS (SELECT FROM oxbow_format WHERE version = 1) OR to_regclass('oxbow_rows') IS NULL THEN
                     EXECUTE convert_from(step.value, 'UTF8');
                 END IF;
             EXCEPTION WHEN insufficient_privilege THEN
@@ -599,6 +621,7 @@ BEGIN
             END;
             items := array_append(items, item);
         ELSIF step.kind = 'recover' THEN
+            upgraded := NOT EXISTS (SELECT FROM oxbow_sessions WHERE connection >> 48 = 0);
             IF step.path = 'exclude' THEN
                 UPDATE oxbow_head SET has_lost = true WHERE id = 1;
                 events := events || ARRAY(
@@ -618,8 +641,7 @@ BEGIN
                 UPDATE oxbow_sessions SET must_vouch = false WHERE id > 0 AND must_vouch;
                 doubt := 0;
             END IF;
-            -- Release 0.6.0 recovers only if the second number is 1.
-            items := array_append(items, oxbow_item('n', '', doubt, 1) || oxbow_item('d', 'OK'));
+            items := array_append(items, oxbow_item('n', '', doubt, upgraded::integer) || oxbow_item('d', 'OK'));
         END IF;
     END LOOP;
 END $$;

@@ -42,7 +42,7 @@ CREATE TABLE oxbow_changes (
     events bytea NOT NULL -- see oxbow_event
 ) WITH (fillfactor = 50, vacuum_truncate = off);
 
--- A session that ends after a promotion stays here with its id negated, until the doubt is cleared.
+-- A session that ends while the server is in doubt stays here with its id negated, until the doubt is cleared.
 -- `connection >> 48` is the kind of session: 1 ordinary, 2 restoring, 3 recovering. Stored by 0.3.0: the kind 0.
 CREATE TABLE oxbow_sessions (
     id bigint PRIMARY KEY,
