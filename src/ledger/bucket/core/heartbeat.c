@@ -29,8 +29,8 @@ bool bp_heartbeat_describe(struct bp_place *p)
     beat->notes_touches = true;
     beat->directory = info.directory;
     beat->takeover = OX_MAX(beat->takeover, p->takeover);
-    if (info.serving) // its cluster has no broker without heartbeats
-        beat->incomplete = false;
+    if (info.serving) // on PostgreSQL every broker has heartbeats, and after a move from it those that restart have none
+        beat->incomplete = !*info.address;
     p->heartbeat.serving = info.serving;
     if (*info.address && !p->heartbeat.process) {
         p->heartbeat.process = bp_random(p);

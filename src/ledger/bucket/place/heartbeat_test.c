@@ -223,8 +223,11 @@ static void test_a_process_without_heartbeats_gets_the_whole_wait(void **state)
     serve(w, SECOND, "");
     assert_true(look(w, FIRST, false).incomplete); // by its claim
     rig_disconnect(&w->rig, FIRST);
+    serve(w, FIRST, HOME);
+    w->users[FIRST].info.address[0] = '\0'; // the metadata has moved to ZooKeeper
+    rig_disconnect(&w->rig, FIRST);
     open_copy(w, HOME);
-    expect_takeover(w, 16000, 16500);
+    expect_takeover(w, 16000, 16500); // by its peer's word
 }
 
 static void test_a_takeover_without_heartbeats_voids_the_address(void **state)
