@@ -11,11 +11,11 @@ BROKER = "sim.seeds.long sim.sanitized.* interop.verify.*"
 KAFKA = "cluster.kafka_* suites.franz_go* suites.sarama suites.librdkafka suites.upstream.kafka* clients.*"
 PULSAR = "suites.go.* suites.go_long suites.python suites.rust suites.upstream.pulsar* cluster.differential.soak"
 PULSAR += " interop.verify* interop.client_edges.* interop.producers.* interop.subscriptions.*"
-MIRROR = "sim.mirror.* kafka.mirror* kafka.*mirror_property.* kafka.secured_sources.* cluster.kafka_mirroring.*"
+MIRROR = "sim.mirror.* kafka.mirror* kafka.*mirror_property.* kafka.secured_sources.* kafka.msk.* *.kafka_mirroring.*"
 CUTOVER = "sim.cutover.* kafka.cutover* kafka.mirror_write_back.* kafka.share_mirroring.* demo.back"
 BUCKETS = "buckets.* sim.disasters.buckets.* *.promotion.long fault_run.postgresql rolling_upgrade.*postgresql"
 RECOVERY = "sim.disasters.* sim.failover.* cluster.backup.* *.give_up.* cluster.dead_cluster.* pairs.*"
-RELEASES = "interop.compatibility.* cluster.released.* postgres.release.*"
+RELEASES = "interop.compatibility.* cluster.released.* postgres.release.* interop.golden.*"
 POLICIES = "interop.policies.* kafka.every_policy.* kafka.topic_rules.* kafka.topic_defaults.* postgres.defaults.*"
 SETTINGS = "interop.settings* interop.mistakes.* interop.secrets.* kafka.every_setting.* kafka.setting_effects.*"
 REST = "interop.admin_* interop.pulsar_admin.* interop.pulsar_refusals.* interop.verdicts.* suites.go_admin.*"
@@ -23,6 +23,7 @@ COMMANDS = "interop.oxbowctl* kafka.ctl_* kafka.*_commands.* kafka.cutover_cli.*
 REGISTRY = "registry.* *.schema_registry.*"
 SECURITY = "*.auth* *.tls* *.token_* *.openid* *.secured* *.kafka_logins.* kafka.sasl.* kafka.*acl* kafka.permissions.*"
 SECURITY += " kafka.denials.* kafka.user* kafka.subjects.* interop.revocation.* kafka.single_sign_on.*"
+SECURITY += " interop.security_guide.* interop.file_modes.* kafka.short_names.*"
 # The tests that are meant to find a fault in each folder. The longest key with which a file's path begins counts.
 # A pattern selects among the long suites for `make soak`, and among the short tests for `make test`. The name of a
 # short test ends in ".extended", so "kafka.acls.*" selects the cases of tests/kafka/test_acls.py for both.
@@ -33,7 +34,7 @@ SUITES_BY_FOLDER = {
     "packaging": "packaging.*",
     "scripts/packages.txt": "packaging.debian13 packaging.setup.*",
     "scripts/setup": "packaging.debian13 packaging.setup.*",
-    "scripts/toolchains": "packaging.debian13 packaging.image packaging.setup.*",
+    "scripts/toolchains": "packaging.debian13 packaging.image packaging.setup.* interop.toolchain.*",
     "spec": BROKER,
     "spec/commands": f"{COMMANDS} interop.compatibility.*",
     "spec/config.json": f"{BROKER} {SETTINGS} interop.compatibility.*",
@@ -60,6 +61,7 @@ SUITES_BY_FOLDER = {
     "src/broker/catalog": f"{BROKER} {REST} interop.topics.* kafka.*_topics.* kafka.admin.* kafka.reserved_names.*",
     "src/broker/compaction": f"{BROKER} *compact* kafka.records.* pairs.*",
     "src/broker/deletion": f"{BROKER} {POLICIES} kafka.looking.* cluster.clock_skew.* pairs.*",
+    "src/broker/dispatch": f"{BROKER} {PULSAR} kafka.oversized_messages.* kafka.ctl_plain.* sim.transactions.*",
     "src/broker/schema": "interop.schemas.* cluster.schema_*",
     "src/broker/stats": "*metrics.* interop.figures.* interop.stats_shapes.*",
     "src/bucket": BUCKETS,
@@ -70,8 +72,10 @@ SUITES_BY_FOLDER = {
     "src/io/tls": "*.tls* kafka.secured_sources.*",
     "src/kafka": f"{KAFKA} kafka.admin.* kafka.records.* kafka.connect* kafka.kcat.* kafka.listeners.* kafka.tools.*",
     "src/kafka/acl": f"{SECURITY} kafka.access_commands.*",
+    "src/kafka/admin": f"{KAFKA} kafka.admin.* kafka.release.* kafka.*replicas.* kafka.partition_limits.*",
     "src/kafka/data": f"{KAFKA} kafka.records.* kafka.*_batches.* kafka.tiered_offsets.* kafka.looking.*",
-    "src/kafka/groups": f"{KAFKA} kafka.*group* kafka.recreated_topics.* kafka.streams.* sim.cutover.* sim.shares.*",
+    "src/kafka/groups": f"{KAFKA} kafka.*group* kafka.recreated_topics.* kafka.streams.* *_reconnect.* sim.cutover.*",
+    "src/kafka/groups/share": "kafka.share_* sim.shares.*",
     "src/kafka/log": f"{KAFKA} {POLICIES} kafka.records.* kafka.*_batches.* kafka.transactions.* *compact* pairs.*",
     "src/kafka/mirror": f"{MIRROR} {CUTOVER} fault_run.postgresql",
     "src/kafka/quotas": "*quota*",
@@ -79,7 +83,7 @@ SUITES_BY_FOLDER = {
     "src/kafka/security": f"{SECURITY} kafka.kerberos.*",
     "src/kafka/share": "kafka.share_* sim.shares.*",
     "src/kafka/state": f"{KAFKA} kafka.groups.* kafka.transactions.* kafka.share_restore.* sim.cutover.* sim.shares.*",
-    "src/kafka/topics": f"{KAFKA} {POLICIES} kafka.admin.* kafka.every_config.* kafka.declarations.* *.kafka_configs.*",
+    "src/kafka/topics": f"{KAFKA} {POLICIES} kafka.admin.* kafka.*config* kafka.declarations.* kafka.newer_kafka.*",
     "src/kafka/txn": f"{KAFKA} kafka.*transactions.* kafka.producer_ids.* kafka.streams.* sim.cutover.*",
     "src/ledger": f"{BROKER} sim.bookies.* sim.disasters.* interop.storage.*",
     "src/ledger/bookkeeper": "sim.bookies.* cluster.book* cluster.faults.* cluster.placement.* fault_run.zookeeper",
@@ -89,6 +93,7 @@ SUITES_BY_FOLDER = {
     "src/metastore/postgres": "postgres.* outages.* fault_run.postgresql rolling_upgrade.*postgresql",
     "src/metastore/zookeeper": "cluster.zookeeper* fault_run.zookeeper",
     "src/mledger": f"{BROKER} {RECOVERY} {RELEASES} sim.bookies.* sim.transactions.* *.crashpoints.* cluster.handover*",
+    "src/mledger/cache": f"{BROKER} kafka.cache.*",
     "src/move": "demo.all",
     "src/move/metadata": "sim.metadata.* postgres.move.* postgres.growing.* postgres.fast_writes.* *.leaving_java.*",
     "src/move/ownership": (
@@ -106,7 +111,7 @@ SUITES_BY_FOLDER = {
     "src/oxbowd/network": "*listeners.* *.tls* kafka.sasl.* cluster.kafka_addresses.*",
     "src/pulsar": (
         f"{PULSAR} cluster.pulsar* cluster.transfers.* sim.cluster.* sim.transactions.* interop.bad_input.* "
-        "interop.request_fields.* interop.verdicts.*"
+        "interop.request_fields.* interop.verdicts.* interop.golden.*"
     ),
     "src/recovery": f"{RECOVERY} postgres.changes.* postgres.recovery.*",
     "src/recovery/restore": f"{RECOVERY} *restor* postgres.recovery.* postgres.patroni.* fault_run.postgresql",
@@ -140,10 +145,10 @@ def changed_files(commit):
 def patterns_of(path):
     """The patterns of the suites that belong to a file. Mutants are not among them."""
     top, folder = (*path.parts, "")[:2]
-    if path.name.endswith(("_test.c", "_fuzz.c")) or path.is_relative_to("tests/mutants"):
+    if (top == "src" and path.name.endswith(("_test.c", "_fuzz.c"))) or path.is_relative_to("tests/mutants"):
         return []
     if top == "tests" and path.match("test_*.py"):
-        return [f"{folder}.{path.stem.removeprefix('test_')}{ending}" for ending in ("", ".*")]
+        return [f"{folder}[._]{path.stem.removeprefix('test_')}{ending}" for ending in ("", ".*")]
     if key := max(filter(str(path).startswith, SUITES_BY_FOLDER), key=len, default=None):
         return SUITES_BY_FOLDER[key].split()
     return [f"{folder}.*"] if top == "tests" else []

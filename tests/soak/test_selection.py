@@ -75,6 +75,8 @@ def test_a_test_selects_itself_and_the_mutants_that_it_catches(suites):
     assert {"guest.races.soak", "guest.moves.1.soak"} <= selected(suites, "tests/guest/conftest.py")
     assert {"cluster.released.soak", "rolling_upgrade.zookeeper"} <= selected(suites, "tests/interop/release_sites.py")
     assert "postgres.release.soak" in selected(suites, "tests/interop/released/0.5.0/history.tar.xz")
+    assert "sim.disasters.soak" in selected(suites, "tests/sim/disaster/coverage_test.c")
+    assert selected(suites, "tests/soak/test_runner.py") == {"soak_runner"}
     assert {"sim.seeds.long", "mutants.cursor-ledger-deleted-first"} <= selected(suites, "tests/sim/world.c")
 
 
