@@ -44,7 +44,7 @@ static ox_step apply_loaded(struct ox_seq *s)
     const struct ox_txn_outcome *o = &a->outcome;
     if (s->err)
         return apply_not_loaded(s);
-    // With the setting off, the sends were refused. A marker would needlessly keep older releases from the topic.
+    // With the setting off, the sends were refused, so a topic that never had a transaction needs no marker.
     if (!o->commit && !a->shard->config.transactions && a->get.topic->state == OX_TOPIC_OPEN && !a->get.topic->ml->txns)
         return OX_FINISH(s, OX_OK);
     ox_seq_bind(s, &a->end, "transaction.apply");

@@ -47,7 +47,12 @@ def test_what_a_guest_refuses_to_set_is_preserved(site, namespace, guest):
     site.must(site.pulsar, "POST", f"{path}/resourcegroup/{group}")
     site.must(site.pulsar, "POST", quota, {"msgRateIn": 7})
     site.take(namespace)
-    assert site.rest(guest, "PUT", f"resourcegroups/{group}", {"publishRateInMsgs": 1}).status == 501
+    for place, body in (
+        (f"resourcegroups/{group}", {"publishRateInMsgs": 1}),
+        (f"{path}-new", {"offload_threshold": 1}),
+    ):
+        answer = site.rest(guest, "PUT", place, body)
+        assert answer.status == 501 and "send this request to a Pulsar broker" in answer.reason()
     site.must(guest, "POST", f"{path}/messageTTL", 600)
     site.give_back(namespace)
     wait_for(lambda: site.must(site.pulsar, "GET", path).get("message_ttl_in_seconds"), "Pulsar has the change")

@@ -4,6 +4,7 @@
 #include "admin/cluster/cluster_parts.h"
 #include "admin/rest/node.h"
 #include "admin/rest/nodes.h"
+#include "admin/rest/scope.h"
 #include "gen/rest_routes.h"
 #include "gen/unsupported_routes.h"
 
@@ -51,7 +52,7 @@ bool admin_peers_fit(struct admin_request *r, const json_t *peers, const json_t 
     json_auto_t *stored = admin_text_set(json_object_get(stored_cluster, "peerClusterNames"));
     const char *added = first_of(peers, stored, false);
     if (added)
-        admin_fail(r, HTTP_NOT_IMPLEMENTED, ADMIN_LACKS_PEER_CLUSTERS);
+        admin_refuse_feature(r, ADMIN_LACKS_PEER_CLUSTERS);
     return !added;
 }
 
@@ -94,7 +95,7 @@ static bool migration_change(struct admin_node *n)
 {
     bool migrated = admin_query_true(n->request, "migrated");
     if (migrated && !ox_json_true(n->value, "migrated")) {
-        admin_fail(n->request, HTTP_NOT_IMPLEMENTED, ADMIN_LACKS_MIGRATION);
+        admin_refuse_feature(n->request, ADMIN_LACKS_MIGRATION);
         return false;
     }
     return json_object_set_new(n->value, "migrated", json_boolean(migrated)) == 0;

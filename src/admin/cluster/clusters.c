@@ -5,6 +5,7 @@
 #include "admin/rest/node.h"
 #include "admin/rest/nodes.h"
 #include "admin/rest/op.h"
+#include "admin/rest/scope.h"
 #include "admin/rest/warning.h"
 #include "base/log/printable.h"
 #include "base/text.h"
@@ -141,7 +142,7 @@ static void cluster_defaults(json_t *body)
 static bool cluster_is_supported(struct admin_request *r, const json_t *stored)
 {
     if (ox_json_true(r->json, "migrated") && !ox_json_true(stored, "migrated")) {
-        admin_fail(r, HTTP_NOT_IMPLEMENTED, ADMIN_LACKS_MIGRATION);
+        admin_refuse_feature(r, ADMIN_LACKS_MIGRATION);
         return false;
     }
     return admin_peers_fit(r, json_object_get(r->json, "peerClusterNames"), stored);

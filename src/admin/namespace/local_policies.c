@@ -4,6 +4,7 @@
 #include "admin/namespace/namespace.h"
 #include "admin/rest/nodes.h"
 #include "admin/rest/policy.h"
+#include "admin/rest/scope.h"
 #include "gen/rest_routes.h"
 #include "gen/unsupported_routes.h"
 
@@ -182,7 +183,7 @@ static void migration_write(struct admin_node *n)
 {
     struct admin_request *r = n->request;
     if (json_is_true(r->json) && !ox_json_true(n->value, "migrated"))
-        admin_fail(r, HTTP_NOT_IMPLEMENTED, ADMIN_LACKS_MIGRATION);
+        admin_refuse_feature(r, ADMIN_LACKS_MIGRATION);
     else
         admin_node_change_or(r, admin_local_path(r->ns), admin_local_initial(n->value), migration_change,
                              migration_local_changed);

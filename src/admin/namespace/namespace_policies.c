@@ -261,6 +261,8 @@ static void ns_policy_warn(const struct ns_policy *p, struct admin_node *n, json
 static bool ns_policy_change(struct admin_node *n)
 {
     const struct ns_policy *p = ns_policy_of(n->request);
+    if (p->bodiless && !admin_pause_fits(n->request, json_object_get(n->value, p->member)))
+        return false;
     json_t *value = policy_read(n->request, p->shape, p->name, n->request->json);
     if (!value)
         return false;
@@ -307,8 +309,6 @@ static void ns_policy_set(struct admin_request *r)
 {
     json_t *body;
     const struct ns_policy *p = ns_policy_for(r, r->route->method);
-    if (p && p->bodiless && !admin_pause_fits(r))
-        return;
     if (p && p->bodiless)
         r->json = json_true();
     if (p && admin_body(r, &body))

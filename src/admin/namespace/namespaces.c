@@ -181,15 +181,14 @@ static bool ns_asks_for_offload(const json_t *body)
 static bool ns_create_is_supported(struct admin_request *r, const json_t *body)
 {
     if (*ox_json_text_or(body, "resource_group_name", ""))
-        admin_fail(r, HTTP_NOT_IMPLEMENTED, ADMIN_LACKS_RESOURCE_GROUPS);
+        admin_refuse_feature(r, ADMIN_LACKS_RESOURCE_GROUPS);
     else if (ox_json_true(body, "migrated"))
-        admin_fail(r, HTTP_NOT_IMPLEMENTED, ADMIN_LACKS_MIGRATION);
+        admin_refuse_feature(r, ADMIN_LACKS_MIGRATION);
     else if (ns_asks_for_offload(body))
-        admin_fail(r, HTTP_NOT_IMPLEMENTED,
-                   "Oxbow does not support offload policies in a new namespace: create it without them, and use "
+        admin_refuse_feature(r, "Oxbow does not support offload policies in a new namespace: create it without them, and use "
                    "`oxbowctl storage tier`");
     else
-        return !ox_json_true(body, "dispatcherPauseOnAckStatePersistentEnabled") || admin_pause_fits(r);
+        return !ox_json_true(body, "dispatcherPauseOnAckStatePersistentEnabled") || admin_pause_fits(r, NULL);
     return false;
 }
 

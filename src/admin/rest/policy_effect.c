@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "admin/rest/scope.h"
 #include "admin/rest/warning.h"
 #include "base/text.h"
 #include "broker/core/topic.h"
@@ -79,16 +80,12 @@ bool admin_offload_fits(struct admin_request *r, const char *key, const json_t *
     return false;
 }
 
-bool admin_pause_fits(struct admin_request *r)
+bool admin_pause_fits(struct admin_request *r, const json_t *stored)
 {
-    uint32_t ranges_max = r->admin->shard->mledgers->settings.ranges_persisted_max;
-    if (ranges_max >= INT32_MAX)
+    if (json_is_true(stored) || r->admin->shard->mledgers->settings.ranges_persisted_max >= INT32_MAX)
         return true;
-    admin_fail(
-        r, HTTP_NOT_IMPLEMENTED,
-        "Oxbow does not pause dispatch at managedLedgerMaxUnackedRangesToPersist=%u: remove that setting, so that "
-        "all acknowledgements are stored",
-        ranges_max);
+    admin_refuse_feature(r, "Oxbow does not pause dispatch at managedLedgerMaxUnackedRangesToPersist: remove that "
+                            "setting, so that all acknowledgements are stored");
     return false;
 }
 

@@ -27,8 +27,8 @@ void admin_warn_about_kafka(struct admin_request *r, uint32_t ignored);
 // no tier rule names a cold storage for `key`. That is a namespace, or the name of a topic's log. Both policies are
 // borrowed, and `stored` may be NULL. A guest accepts them, because Pulsar acts on them.
 bool admin_offload_fits(struct admin_request *r, const char *key, const json_t *wanted, const json_t *stored) OX_CHECKED;
-// True if dispatcherPauseOnAckStatePersistent holds without a pause, because the broker stores all acknowledgements.
-// Otherwise it answers 501.
-bool admin_pause_fits(struct admin_request *r) OX_CHECKED;
+// True if dispatcherPauseOnAckStatePersistent holds without a pause, because the broker stores all acknowledgements,
+// or if its `stored` value (borrowed, may be NULL) is already true. Otherwise it answers 501.
+bool admin_pause_fits(struct admin_request *r, const json_t *stored) OX_CHECKED;
 
 #endif

@@ -206,7 +206,7 @@ void admin_dispatch(struct admin_request *r)
     if (route)
         route_call(r, route, &search.match);
     else if (refusal)
-        admin_fail(r, HTTP_NOT_IMPLEMENTED, "%s", refusal);
+        admin_refuse_feature(r, refusal);
     else if (strcmp(method, "OPTIONS") == 0)
         route_options(r);
     else if (path_known)

@@ -84,6 +84,12 @@ bool admin_refuse_on_guest(struct admin_request *r, const char *what)
     return r->admin->shard->owners.guest;
 }
 
+void admin_refuse_feature(struct admin_request *r, const char *reason)
+{
+    static const char on_guest[] = ". For topics that stay with Pulsar, send this request to a Pulsar broker";
+    admin_fail(r, HTTP_NOT_IMPLEMENTED, "%s%s", reason, r->admin->shard->owners.guest ? on_guest : "");
+}
+
 // Pulsar sends the policy requests of a guest's topic to that guest, so they must never go back.
 static void scope_pass_to_owner(struct admin_request *r, const struct ox_owner *owner)
 {

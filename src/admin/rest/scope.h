@@ -19,6 +19,9 @@ bool admin_scope_retry(struct admin_request *r) OX_CHECKED;
 bool admin_pass_to_pulsar(struct admin_request *r, const char *ns) OX_CHECKED;
 // Answers 409 on a guest, saying that `what` needs the end of guest mode. True if it has.
 bool admin_refuse_on_guest(struct admin_request *r, const char *what) OX_CHECKED;
+// Answers 501 for a feature of Pulsar that Oxbow lacks. A guest does not redirect, because Pulsar would accept the
+// request and then enforce it only for its own bundles. It adds that to `reason`.
+void admin_refuse_feature(struct admin_request *r, const char *reason);
 // The host by which the client has reached this machine, for ox_broker_dup_url_at. The caller frees it.
 char *admin_dup_arrival(const struct admin_request *r);
 

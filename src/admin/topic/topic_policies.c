@@ -22,7 +22,7 @@ enum tp_layout {
 
 struct tp_policy {
     const char *name;   // in the path
-    const char *method; // that sets it
+    const char *method; // that sets it; empty if none does
     const char *member; // in the topic's policies
     const struct policy_shape *shape;
     enum tp_layout layout;
@@ -219,7 +219,7 @@ static const struct tp_policy tp_policies[] = {
      TP_PLAIN, false, in_force_off, "false", true, NULL},
     {"entryFilters", "POST", "entryFilters", &policy_entry_filters, TP_PLAIN, false, in_force_filters, NULL, false, NULL},
     {"offloadPolicies", "POST", "offloadPolicies", &policy_offload, TP_PLAIN, false, NULL, NULL, false, policy_offload_show},
-    {"shadowTopics", "PUT", "shadowTopics", &policy_texts, TP_PLAIN, false, NULL, NULL, false, NULL},
+    {"shadowTopics", "", "shadowTopics", &policy_texts, TP_PLAIN, false, NULL, NULL, false, NULL},
 };
 static const struct tp_policy tp_clusters = {
     .name = "replication", .method = "POST", .member = "replicationClusters", .shape = &policy_texts};
@@ -645,25 +645,36 @@ static ox_step tp_note(struct tp_call *c)
     return OX_THEN(&c->seq, tp_update);
 }
 
-static ox_step tp_offload_got(struct ox_seq *s)
+static ox_step tp_accepted(struct tp_call *c)
+{
+    if (!admin_query_true(c->request, "isGlobal"))
+        return tp_note(c);
+    c->get = (struct ox_topic_policies_get){};
+    ox_seq_bind(&c->seq, &c->get.op, "topic.policies.local");
+    ox_topic_policies_get(c->request->admin->shard, &c->get, &c->request->topic);
+    return OX_THEN(&c->seq, tp_local_got);
+}
+
+static ox_step tp_stored_got(struct ox_seq *s)
 {
     struct tp_call *c = tp_of(s);
     OX_CLEANUP(ox_free_ptr)
     char *log = ox_topic_name_storage(&c->request->topic);
-    bool fits = admin_offload_fits(c->request, log, c->value, json_object_get(c->get.own, c->policy->member));
+    const json_t *stored = json_object_get(c->get.own, c->policy->member);
+    bool fits = c->policy->bodiless ? admin_pause_fits(c->request, stored) : admin_offload_fits(c->request, log, c->value, stored);
     json_decref(c->get.own);
-    return fits ? tp_note(c) : OX_FINISH(s, OX_OK);
+    return fits ? tp_accepted(c) : OX_FINISH(s, OX_OK);
 }
 
 static ox_step tp_write(struct ox_seq *s)
 {
     struct tp_call *c = tp_of(s);
-    bool sets_offload = c->value && c->policy->shape == &policy_offload; // never a global one
-    if (!sets_offload && !admin_query_true(c->request, "isGlobal"))
-        return tp_note(c);
-    ox_seq_bind(s, &c->get.op, "topic.policies.local");
+    if (!c->value || (c->policy->shape != &policy_offload && !c->policy->bodiless))
+        return tp_accepted(c);
+    c->get.global = admin_query_true(c->request, "isGlobal");
+    ox_seq_bind(s, &c->get.op, "topic.policies.stored");
     ox_topic_policies_get(c->request->admin->shard, &c->get, &c->request->topic);
-    return sets_offload ? OX_THEN(s, tp_offload_got) : OX_THEN(s, tp_local_got);
+    return OX_THEN(s, tp_stored_got);
 }
 
 static bool tp_message_size_fits(struct admin_request *r, const json_t *value)
@@ -713,8 +724,6 @@ static bool tp_value_fits(struct admin_request *r, const struct tp_policy *p, co
 {
     if (p->shape == &policy_offload)
         return tp_offload_is_allowed(r);
-    if (p->bodiless)
-        return admin_pause_fits(r);
     if (strcmp(p->name, "maxMessageSize") == 0)
         return tp_message_size_fits(r, value);
     return p != &tp_clusters || tp_clusters_fit(r, value);

@@ -3,6 +3,7 @@
 
 #include "admin/rest/each.h"
 #include "admin/rest/node.h"
+#include "admin/rest/scope.h"
 #include "admin/topic/topic_properties.h"
 #include "base/limits.h"
 #include "broker/format/partitions_node.h"
@@ -94,7 +95,7 @@ static bool whole_change(struct admin_node *n)
             return false;
     json_t *stored = ox_json_object_at(n->value, "properties");
     if (property_adds_shadow(ox_json_text(changes, SHADOW_SOURCE), ox_json_text(stored, SHADOW_SOURCE))) {
-        admin_fail(n->request, HTTP_NOT_IMPLEMENTED, ADMIN_LACKS_SHADOW_TOPICS);
+        admin_refuse_feature(n->request, ADMIN_LACKS_SHADOW_TOPICS);
         return false;
     }
     json_object_update(stored, changes);
@@ -152,7 +153,7 @@ bool admin_properties_fit(struct admin_request *r, json_t *properties)
 {
     if (!json_object_get(properties, SHADOW_SOURCE))
         return properties_are_valid(r, properties);
-    admin_fail(r, HTTP_NOT_IMPLEMENTED, ADMIN_LACKS_SHADOW_TOPICS);
+    admin_refuse_feature(r, ADMIN_LACKS_SHADOW_TOPICS);
     return false;
 }
 

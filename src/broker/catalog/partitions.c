@@ -918,6 +918,7 @@ static ox_step delete_got(struct ox_seq *s)
     enum ox_err err = delete_take_reads(p);
     if (err)
         return OX_FINISH(s, err);
+    // Stored by earlier releases: an internal topic that is marked as deleted. That deletion may be completed.
     if (!p->marked && !p->with_namespace && ox_topic_name_is_internal(&p->name))
         return OX_FINISH(s, OX_E_NOT_ALLOWED);
     if (!p->with_namespace && refusal_keeps_snapshots(p->shard, &p->name))

@@ -87,7 +87,7 @@ void ox_partitions_update(struct ox_shard *sh, struct ox_partitions_update *op, 
 // checks had passed and none has refused it since. They undo one that was cut off earlier.
 // Errors: TOPIC_NOT_FOUND (not partitioned), BUSY (producers or consumers are connected and force is false; a partition is there and only_empty is true), those of the stores.
 // A topic that is being mirrored is refused with NOT_ALLOWED, unless force is true. So is an internal topic even with force,
-// unless it goes with its namespace or an earlier version has begun to delete it.
+// unless it goes with its namespace or is already marked.
 // It works on any broker of a cluster. If a live broker does not say whether it has clients, the error is TIMEOUT.
 // NOT_EMPTY means that a replicator has a backlog. If that arose during the deletion, the topic stays marked.
 struct ox_partitions_delete {
