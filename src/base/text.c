@@ -1,6 +1,7 @@
 // text.c - prefixes, suffixes, lists of words, the encodings of files, and times. UTF-8 itself is in names.c.
 #include "base/text.h"
 
+#include <ctype.h>
 #include <iconv.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -66,6 +67,13 @@ bool ox_words_have(const char *list, const char *separators, const char *text, s
     return false;
 }
 
+bool ox_text_is_ascii(const char *text)
+{
+    while (*text && isascii(*text))
+        text++;
+    return !*text;
+}
+
 size_t ox_byte_order_mark_len(const char *text)
 {
     return ox_starts_with(text, "\xEF\xBB\xBF") ? 3 : 0;
@@ -94,6 +102,11 @@ bool ox_text_decode(struct ox_str *contents, enum ox_encoding encoding, struct o
 {
     const char *name = encoding == OX_UTF8 ? "UTF-8" : "ISO-8859-1", *text = ox_str_get(contents);
     bool has_zero = strlen(text) != contents->len;
+    if (has_zero && strlen(text) > strlen("\xFF\xFE\n") && strchr(text, '\n')) { // iconv would destroy its first lines
+        ox_str_addf(why, "it has zero bytes after lines without them, as when PowerShell's >> appends UTF-16; "
+                         "write its last lines again");
+        return false;
+    }
     if (has_zero || (encoding == OX_UTF8 && !ox_utf8_valid(text, contents->len))) {
         ox_str_addf(why, "it %s; save it as %s, for example with `iconv -f %s -t %s`",
                     has_zero ? "has zero bytes, as UTF-16 does" : "is not valid UTF-8", name,

@@ -38,6 +38,8 @@ void ox_percent_encode(struct ox_str *out, const char *text);
 
 // The length of UTF-8's byte order mark if the text begins with one, or else 0.
 size_t ox_byte_order_mark_len(const char *text);
+// True if every byte is below 128.
+bool ox_text_is_ascii(const char *text);
 
 enum ox_encoding {
     OX_UTF8,
@@ -45,7 +47,7 @@ enum ox_encoding {
 };
 
 // Turns a file's contents into UTF-8 without a byte order mark, in place. False if they have a zero byte or are not
-// valid in `encoding`. It then appends the cause and an iconv command to `why`, but none of the contents.
+// valid in `encoding`. It then appends the cause and the remedy to `why`, but none of the contents.
 bool ox_text_decode(struct ox_str *contents, enum ox_encoding encoding, struct ox_str *why) OX_CHECKED;
 
 #define OX_TIME_TEXT_BYTES 40

@@ -120,6 +120,8 @@ static void test_a_file_is_read_in_the_given_encoding_only(void **state)
         {"\xC3\xA9", 2, OX_LATIN1, "Ã©", NULL},
         {"k=\xE9", 3, OX_UTF8, NULL, "`iconv -f WINDOWS-1252 -t UTF-8`"},
         {"\xFF\xFEk\0", 4, OX_UTF8, NULL, "`iconv -f UTF-16 -t UTF-8`"},
+        {"\xFF\xFE\n\0", 4, OX_UTF8, NULL, "`iconv -f UTF-16 -t UTF-8`"},
+        {"a=1\nk\0", 6, OX_UTF8, NULL, "write its last lines again"},
         {"\xFE\xFF\0k", 4, OX_LATIN1, NULL, "`iconv -f UTF-16 -t ISO-8859-1`"},
     };
     for (size_t i = 0; i < OX_COUNT(rows); i++) {

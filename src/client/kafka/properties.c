@@ -1,7 +1,6 @@
 // properties.c - what a client.properties file may contain, and the syntax of JAAS entries.
 #include "client/kafka/properties.h"
 
-#include <ctype.h>
 #include <string.h>
 
 #include "base/encoding/properties.h"
@@ -27,13 +26,6 @@ static const char *setting_store(const struct ox_properties *line, bool any_key,
     return properties->count > PROPERTIES_MAX ? "there are more than 1,000 properties" : NULL;
 }
 
-static bool text_is_ascii(const char *text)
-{
-    while (*text && isascii(*text))
-        text++;
-    return !*text;
-}
-
 static enum ox_err text_parse(const char *text, size_t len, enum ox_encoding encoding, bool any_key,
                               struct ox_kv *properties, struct ox_str *why)
 {
@@ -47,7 +39,7 @@ static enum ox_err text_parse(const char *text, size_t len, enum ox_encoding enc
     struct ox_properties line = {.text = ox_str_get(&decoded), .java = true};
     while (ox_properties_next(&line)) {
         const char *wrong = setting_store(&line, any_key, properties);
-        if (!wrong && is_ambiguous && !text_is_ascii(line.literal))
+        if (!wrong && is_ambiguous && !ox_text_is_ascii(line.literal))
             wrong = "Kafka's Java tools read this value as ISO 8859-1, and librdkafka's as UTF-8. Use straight quotes "
                     "and plain spaces, and write other characters outside ASCII as escapes, such as \\u00e9";
         if (wrong) {

@@ -116,6 +116,8 @@ static void file_setting(struct config_file *f)
     const struct ox_config_pulsar_key *pulsar =
         bsearch(name, ox_config_pulsar, OX_CONFIG_PULSAR_COUNT, sizeof *pulsar, file_compare_names);
     bool is_own = !pulsar && ox_config_resembles_key(name);
+    // No release of Pulsar has a key outside ASCII. A wrong conversion turns a whole file into one such line.
+    bool is_ignorable = f->trouble->lenient && !is_own && ox_text_is_ascii(name);
     const char *protection = is_own ? NULL : file_protection(name, f->line.value, pulsar);
     OX_CLEANUP(ox_free_ptr)
     char *kafka = ox_config_dup_kafka_hint(name);
@@ -131,8 +133,8 @@ static void file_setting(struct config_file *f)
     else if (pulsar)
         file_note_pulsar_key(f, pulsar);
     else if (ox_config_set(f->config, name, file_value(f), &why) != OX_OK)
-        ox_config_complain(f->trouble->lenient && !is_own ? &f->trouble->warnings : &f->trouble->errors, "%s:%d: %s",
-                           f->name, f->line.number, ox_str_get(&why));
+        ox_config_complain(is_ignorable ? &f->trouble->warnings : &f->trouble->errors, "%s:%d: %s", f->name,
+                           f->line.number, ox_str_get(&why));
     ox_str_fini(&why);
 }
 

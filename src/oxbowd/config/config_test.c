@@ -94,6 +94,7 @@ static void test_config_lenient_passes_over_pulsars_keys_but_no_slips_and_no_pro
                         "--help-config lists all keys)\n"
                         "f:2: bookkeeperClientAuthenticationPlugin: this version authenticates to bookies only with "
                         "a TLS certificate");
+    assert_int_equal(ox_config_parse(&c, "f", "敤慦汵剴=1", &good), OX_E_INVALID);
     ox_config_trouble_fini(&good);
     ox_config_trouble_fini(&bad);
     ox_config_fini(&c);
