@@ -1,6 +1,7 @@
 // properties.c - what a client.properties file may contain, and the syntax of JAAS entries.
 #include "client/kafka/properties.h"
 
+#include <ctype.h>
 #include <string.h>
 
 #include "base/encoding/properties.h"

@@ -47,7 +47,9 @@ static void client_learn_leaders(struct client *c, const struct oxk_metadata_res
 static void client_looked_up(struct kafka_client *lookup, int error)
 {
     struct client *c = CONTAINER_OF(lookup, struct client, lookup);
-    if (lookup->call.response && c->lookup_role < PARTITIONS)
+    if (!lookup->call.response)
+        return;
+    if (c->lookup_role < PARTITIONS)
         client_learn_leaders(c, KAFKA_RESPONSE(lookup, metadata));
     else if (!error)
         c->routes[c->lookup_role] = client_broker_at(c, KAFKA_RESPONSE(lookup, find_coordinator)->host);
