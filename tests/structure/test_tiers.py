@@ -19,11 +19,11 @@ import pytest
 from long_suites import BUILD, TOP
 
 FILTERS = ("-k", "--deselect", "--ignore", "--collect-only")
-# These programs need servers, so the pytest file beside each name runs them.
+# These programs need servers, so pytest runs them from the file beside each name.
 RUN_BY_PYTEST = {
     "test_ledger_bookkeeper_server": "tests/cluster/test_bookkeeper.py",
     "test_metastore_postgres_server": "tests/postgres/test_store.py",
-    "test_metastore_postgres_shell": "tests/postgres/test_store.py",
+    "test_metastore_postgres_shell": "tests/postgres/store_shell.py",
     "test_metastore_zookeeper_server": "tests/cluster/test_zookeeper.py",
 }
 COLLECT = """
