@@ -50,7 +50,9 @@ SUITES_BY_FOLDER = {
     "src/admin/http": f"{REST} interop.http.* interop.browser_hosts.* interop.tls.*",
     "src/admin/kafka": f"{COMMANDS} kafka.group_tools.* kafka.share_operator.* kafka.mirror_apis.* *.console*",
     "src/admin/namespace": f"{REST} {POLICIES} cluster.cluster_admin.* *.authorization.* replication.admin.*",
+    "src/admin/namespace/permissions": SECURITY,
     "src/admin/registry": REGISTRY,
+    "src/admin/rest": f"{REST} *.authorization.* kafka.access_commands.* interop.transaction_coordinator.*",
     "src/admin/stats": "*metrics.* interop.figures.* interop.stats_shapes.* *.console*",
     "src/admin/topic": f"{REST} {COMMANDS} {POLICIES} interop.topics.* interop.rest_producer.* *.authorization.*",
     "src/admin/transactions": "cluster.pulsar_transactions.* interop.transaction_coordinator.*",
@@ -105,9 +107,10 @@ SUITES_BY_FOLDER = {
         f"{BROKER} {RECOVERY} cluster.switch.* cluster.evidence.* *.storage.* kafka.dead_storage.* kafka.tier* "
         "buckets.moves.* buckets.cold_tier.* fault_run.*"
     ),
-    "src/oxbowctl": f"{COMMANDS} demo.all replication.guide.* kafka.partitioners.*",
+    "src/oxbowctl": f"{COMMANDS} demo.all replication.guide.* kafka.partitioners.* postgres.zones.*",
     "src/oxbowctl/registry": REGISTRY,
     "src/oxbowd": f"{BROKER} {SETTINGS} {RELEASES} sim.cluster.* sim.failover.* postgres.start.* interop.slips.*",
+    "src/oxbowd/cluster": "sim.cluster.* cluster.zookeeper.* cluster.pulsar5.* postgres.start.* postgres.upgrades.*",
     "src/oxbowd/network": "*listeners.* *.tls* kafka.sasl.* cluster.kafka_addresses.*",
     "src/pulsar": (
         f"{PULSAR} cluster.pulsar* cluster.transfers.* sim.cluster.* sim.transactions.* interop.bad_input.* "
