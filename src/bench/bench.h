@@ -20,8 +20,6 @@ struct bench_options {
     const char *subscription;
     int64_t messages;
     int64_t topics, producers, connections, consumers;
-    int64_t keys;       // that each producer uses in turn; 0: messages have none
-    int64_t key_shared; // consumers of each subscription, which is then Key_Shared; 0: one, and it is Exclusive
     int64_t rate; // messages a second in all; 0: as fast as the windows allow
     uint64_t size, batch_bytes, file_bytes;
     int64_t batch, window;

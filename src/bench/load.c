@@ -11,8 +11,6 @@
 #include "io/posix/posix.h"
 
 #define LOAD_DRAIN_NS (30 * OX_SEC)
-#define LOAD_ACK_GROUP_NS (100 * OX_MS) // Pulsar's Java client collects acknowledgements for so long ...
-#define LOAD_ACK_GROUP_MAX 1000         // ... and up to this number
 #define LOAD_VARIETY_BYTES (1u << 20)
 #define LOAD_STAMP_BYTES 8 // the intended time at the front of each payload
 
@@ -25,8 +23,6 @@ struct load_producer {
     struct ox_client_producer_open open;
     struct ox_client_producer *producer;
     struct bench_kafka *kafka; // in its place, with a Kafka URL
-    uint64_t keyed;            // messages sent with a key
-    char key[24];
     struct ox_op close;
 };
 
@@ -37,9 +33,6 @@ struct load_consumer {
     struct bench_kafka *kafka; // in its place, with a Kafka URL
     struct ox_turn_hook ack;
     struct ox_message_id last;
-    struct ox_message_id *entries; // Key_Shared: those that wait for `ack_group`
-    size_t entry_count, entry_cap;
-    struct ox_timer ack_group;
     struct ox_op close;
 };
 
@@ -134,18 +127,6 @@ static struct load_message *load_take(struct load *l)
     return m;
 }
 
-// Each key gets as many messages in a row as fit a batch. Each producer begins at another key.
-static const char *load_next_key(const struct load *l, struct load_producer *p)
-{
-    uint64_t run = (uint64_t)OX_MAX(l->o->batch, 1), number = p->keyed++;
-    if (number % run == 0) {
-        ox_client_producer_flush(p->producer);
-        uint64_t key = (number / run + (uint64_t)(p - l->producers)) % (uint64_t)l->o->keys;
-        snprintf(p->key, sizeof p->key, "key-%u", (unsigned)key);
-    }
-    return p->key;
-}
-
 static void load_send(struct load *l, struct load_producer *p, uint64_t intended_ns)
 {
     struct load_message *m = load_take(l);
@@ -155,7 +136,6 @@ static void load_send(struct load *l, struct load_producer *p, uint64_t intended
     l->payload_at = l->payload_at + l->o->size < l->variety ? l->payload_at + l->o->size : 0;
     memcpy(l->payload + l->payload_at, &intended_ns, LOAD_STAMP_BYTES);
     m->send.payload = ox_buf_static(l->payload + l->payload_at, l->o->size);
-    m->send.key = l->o->keys ? load_next_key(l, p) : nullptr;
     l->in_flight++;
     l->result.sent += m->measured;
     if (p->kafka)
@@ -206,27 +186,6 @@ static void load_ack(struct ox_turn_hook *hook)
         ox_client_consumer_ack(c->consumer, NULL, &c->last, true);
 }
 
-static void load_ack_entries(struct ox_timer *timer)
-{
-    struct load_consumer *c = CONTAINER_OF(timer, struct load_consumer, ack_group);
-    ox_timer_stop(timer);
-    if (c->consumer)
-        ox_client_consumer_ack_entries(c->consumer, c->entries, c->entry_count);
-    c->entry_count = 0;
-}
-
-// A Key_Shared subscription takes no cumulative acknowledgement.
-static void load_ack_later(struct load_consumer *c, const struct ox_message_id *id)
-{
-    if (id->batch_index + 1 < id->batch_size)
-        return;
-    *OX_APPEND(c->entries, c->entry_count, c->entry_cap) = *id;
-    if (c->entry_count == LOAD_ACK_GROUP_MAX)
-        load_ack_entries(&c->ack_group);
-    else if (c->entry_count == 1)
-        ox_timer_start(&c->ack_group, LOAD_ACK_GROUP_NS);
-}
-
 static void load_consumed(void *consumer, struct ox_buf payload)
 {
     struct load_consumer *c = consumer;
@@ -247,10 +206,7 @@ static void load_received(struct ox_client_consumer *consumer, const struct ox_r
 {
     struct load_consumer *c = ox_client_consumer_owner(consumer);
     c->last = m->id;
-    if (c->load->o->key_shared)
-        load_ack_later(c, &m->id);
-    else
-        ox_turn_end(c->load->loop, &c->ack);
+    ox_turn_end(c->load->loop, &c->ack);
     load_consumed(c, m->payload);
 }
 
@@ -292,7 +248,6 @@ static void load_close(struct load *l)
     for (size_t i = 0; i < l->consumer_count; i++) {
         struct load_consumer *c = &l->consumers[i];
         ox_turn_end_cancel(l->loop, &c->ack);
-        load_ack_entries(&c->ack_group);
         if (!c->consumer)
             continue;
         l->closing++;
@@ -397,13 +352,10 @@ static void load_open_consumer(struct load *l, size_t i)
     OX_CLEANUP(ox_free_ptr)
     char *topic = ox_asprintf("%s-%zu", l->o->topic, i % (size_t)l->o->topics);
     OX_CLEANUP(ox_free_ptr)
-    char *subscription = ox_asprintf("bench-%zu", i / (size_t)l->o->topics % (size_t)l->o->consumers);
+    char *subscription = ox_asprintf("bench-%zu", i / (size_t)l->o->topics);
     struct ox_client_consumer_config config = {
         .topic = topic, .subscription = subscription, .events = &load_events, .owner = c};
-    if (l->o->key_shared)
-        config.type = OXPB__COMMAND_SUBSCRIBE__SUB_TYPE__Key_Shared;
     c->load = l;
-    ox_timer_init(&c->ack_group, l->loop, load_ack_entries);
     c->ack.run = load_ack;
     ox_op_init(&c->open.call.op, l->loop, load_consumer_opened, "bench.open");
     if (bench_is_kafka(l->o))
@@ -415,7 +367,7 @@ static void load_open_consumer(struct load *l, size_t i)
 static void load_open_all(struct load *l, uint32_t compression)
 {
     l->producer_count = (size_t)(l->o->topics * l->o->producers);
-    l->consumer_count = (size_t)(l->o->topics * l->o->consumers * OX_MAX(l->o->key_shared, 1));
+    l->consumer_count = (size_t)(l->o->topics * l->o->consumers);
     l->producers = ox_calloc(l->producer_count, sizeof *l->producers);
     l->consumers = ox_calloc(l->consumer_count, sizeof *l->consumers);
     l->opening = l->producer_count + l->consumer_count;

@@ -30,9 +30,6 @@ struct option_row {
             {"--topics", OPTION_COUNT, &(o)->topics, "1", "publish: number of topics"},                                       \
             {"--producers", OPTION_COUNT, &(o)->producers, "1", "publish: producers per topic"},                              \
             {"--consumers", OPTION_COUNT, &(o)->consumers, "0", "publish: subscriptions per topic, with one consumer each"},  \
-            {"--key-shared", OPTION_COUNT, &(o)->key_shared, "0",                                                             \
-             "publish: make the subscriptions Key_Shared, with this many consumers each"},                                    \
-            {"--keys", OPTION_COUNT, &(o)->keys, "0", "publish: number of keys; a batch has only one"},                       \
             {"--consumer-url", OPTION_TEXT, &(o)->consumer_url, "same", "publish: consume in this other Pulsar cluster"},     \
             {"--subscription", OPTION_TEXT, &(o)->subscription, "drain", "drain: subscriptions are SUBSCRIPTION-0, -1, ..."}, \
             {"--messages", OPTION_COUNT, &(o)->messages, "0", "drain: messages to read per subscription"},                    \
@@ -120,10 +117,6 @@ static bool options_read(struct bench_options *o, const struct option_row *rows,
 
 static bool options_make_sense(const struct bench_options *o)
 {
-    if ((o->keys || o->key_shared) && (bench_is_kafka(o) || o->key_shared > 1000)) {
-        fputs("oxbow-bench: --keys and --key-shared need a pulsar:// URL, and --key-shared must be at most 1000\n", stderr);
-        return false;
-    }
     if (o->topics && o->producers && o->connections && o->window && o->duration_ns && o->pause_window_ns && o->size >= 8 &&
         o->port <= 65535 && o->topics * o->producers <= 100000 && o->size <= 64u << 20 && o->file_bytes >= o->size)
         return true;

@@ -198,8 +198,6 @@ void ox_client_consumer_resume(struct ox_client_consumer *c);
 // A message inside a batch reaches the server when all of its batch are acknowledged, or at once with batch_index_ack.
 void ox_client_consumer_ack(struct ox_client_consumer *c, struct ox_client_call *call, const struct ox_message_id *id,
                             bool cumulative);
-// Acknowledges whole entries in one command, without asking for an answer. Without a connection, it does nothing.
-void ox_client_consumer_ack_entries(struct ox_client_consumer *c, const struct ox_message_id *ids, size_t count);
 // What no honest client says, for tests: an acknowledgement of a whole entry or, with words, with that set as it is; and permits out of nowhere.
 void ox_client_consumer_ack_raw(struct ox_client_consumer *c, const struct ox_message_id *id, bool cumulative,
                                 const uint64_t *words, size_t count);

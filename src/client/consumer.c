@@ -298,25 +298,6 @@ void ox_client_consumer_ack(struct ox_client_consumer *c, struct ox_client_call 
     }
 }
 
-void ox_client_consumer_ack_entries(struct ox_client_consumer *c, const struct ox_message_id *ids, size_t count)
-{
-    if (!count || !attach_conn(&c->attach))
-        return;
-    Oxpb__MessageIdData *data = ox_calloc(count, sizeof *data), **list = ox_calloc(count, sizeof *list);
-    for (size_t i = 0; i < count; i++) {
-        consumer_id_to_proto(&ids[i], list[i] = &data[i]);
-        data[i].has_batch_index = 0;
-    }
-    Oxpb__CommandAck ack = OXPB__COMMAND_ACK__INIT;
-    ack.consumer_id = c->attach.id;
-    ack.ack_type = OXPB__COMMAND_ACK__ACK_TYPE__Individual;
-    ack.message_id = list;
-    ack.n_message_id = count;
-    ox_client_conn_write(attach_conn(&c->attach), ox_command_pack_sub(OXPB__BASE_COMMAND__TYPE__ACK, &ack.base));
-    ox_free(list);
-    ox_free(data);
-}
-
 void ox_client_consumer_ack_raw(struct ox_client_consumer *c, const struct ox_message_id *id, bool cumulative,
                                 const uint64_t *words, size_t count)
 {

@@ -2,18 +2,19 @@
 
 publish     throughput without consumers, also beside the side "plain", which is an Oxbow with neither
 reconnects  publish p99 while many clients log in again
-production  48 producers send messages of 300 bytes with 1,000 keys to 12 topics, in batches of one key, compressed
-            with lz4. Each topic has three Key_Shared subscriptions of four consumers. A message counts when all three
-            have received it.
+production  48 producers send JSON of 100 to 500 bytes with 1,000 keys to 12 topics, in batches of one key, compressed
+            with lz4. Each topic has three Key_Shared subscriptions of four consumers. key_shared.c has the clients.
 
 Oxbow and Pulsar have only the settings that turn TLS and tokens on.
 """
 
 import argparse
 import contextlib
+import json
 import os
 import resource
 import statistics
+import subprocess
 import sys
 import threading
 import time
@@ -30,6 +31,7 @@ from beside_pulsar import (
 
 # isort: split
 import secured
+from binaries import BUILD
 from certificates import Authority
 from oxbowd import Broker
 from peers import Peers
@@ -41,11 +43,7 @@ from tls_broker import ROOT_TOKEN, TlsBroker
 
 DIALERS = 50
 WARMUP_SECONDS = 2  # of Bench.publish
-SUBSCRIPTIONS = 3
-PRODUCTION = (
-    f"--topics 12 --producers 4 --connections 12 --consumers {SUBSCRIPTIONS} --key-shared 4 --keys 1000 --size 300"
-    " --compression lz4 --rate 0"
-)
+BATCHES_IN_FLIGHT = 5  # of each producer of the part production
 
 
 class SecureBench(Bench):
@@ -87,12 +85,19 @@ class SecureBench(Bench):
         return {"p99": p99, "wave": statistics.median(waves.result())}
 
     def share_keys(self, side: Side, batch: int, seconds: float) -> Results:
-        """The broker's CPU time is that of the whole run, which therefore has no warm-up."""
-        before = cpu_seconds(side.pid)
-        load = f"{PRODUCTION} --batch {batch} --window {20 * batch} --duration {round(seconds * 1000)}ms --warmup 0s"
-        got = self.bench("publish", side, "--topic", side.topic(), *load.split())
-        messages = got["consumed"] / SUBSCRIPTIONS
-        return {"rate": messages / seconds, "us": (cpu_seconds(side.pid) - before) / messages * 1e6}
+        """The measurement lasts from the last login until all subscriptions have received everything."""
+        options = {"url": side.url, "trust": self.authority.certificate, "token": ROOT_TOKEN, "prefix": side.topic()}
+        options |= {"records": batch, "window": BATCHES_IN_FLIGHT, "ms": round(seconds * 1000)}
+        command = [BUILD / "oxbow-bench-key-shared", *(f"{name}={value}" for name, value in options.items())]
+        with subprocess.Popen(command, stdout=subprocess.PIPE) as clients:
+            assert clients.stdout.readline(), f"the clients did not start with {side.name}"
+            before = cpu_seconds(side.pid)
+            counts = clients.stdout.readline()
+            used = cpu_seconds(side.pid) - before
+        assert counts, f"the clients have failed with {side.name}"
+        got = json.loads(counts)
+        rates = {"rate": got["messages"] / got["seconds"], "MB/s": got["bytes"] / 1e6 / got["seconds"]}
+        return rates | {"us": used / got["messages"] * 1e6}
 
     def production(self, oxbow: Side, _: Side, pulsar: Side) -> None:
         for batch in 3, 100:
@@ -101,6 +106,7 @@ class SecureBench(Bench):
             pulsar.delete_topics()
             got = self.turns(what, [oxbow, pulsar], partial(self.share_keys, batch=batch, seconds=self.args.seconds))
             self.ratio(f"{what}: messages/s", got, "rate", least=3)
+            self.ratio(f"{what}: compressed MB/s", got, "MB/s")
             self.ratio(f"{what}: broker CPU, us/message", got, "us")
 
     def throughput(self, oxbow: Side, plain: Side, pulsar: Side) -> None:
@@ -155,7 +161,8 @@ def main() -> None:
         peer = Side("pulsar", port, pulsar.process.pid, pulsar.web_url)
         peer.url = f"pulsar+ssl://127.0.0.1:{port}"
         bench = SecureBench(args, authority)
-        bench.publish(peer, 1, 1, 0, seconds=args.warmup)
+        if args.parts != ["production"]:  # which has its own warm-up
+            bench.publish(peer, 1, 1, 0, seconds=args.warmup)
         for part in args.parts:
             parts[part](bench, OxbowSide("oxbow", oxbow), OxbowSide("plain", plain), peer)
     bench.report()

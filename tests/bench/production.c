@@ -5,10 +5,7 @@
 // The names are Kafka's client properties for security, and those that `option` reads below. Stock clients need several
 // times the broker's CPU time, so these send batches that were compressed beforehand, and decompress nothing.
 // The program prints "ready" when all clients have logged in, and its counts when every group has read every record.
-#include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
+#include "production.h"
 
 #include "base/bytes.h"
 #include "client/kafka/client.h"
@@ -59,57 +56,23 @@ struct member {
     struct ox_kafka_call call;
 };
 
-static void require(bool holds, const char *what, const char *why)
-{
-    if (holds)
-        return;
-    fprintf(stderr, "oxbow-bench-production: %s: %s\n", what, why);
-    exit(1);
-}
-
-static const char *option_text(const struct load *l, const char *name)
-{
-    const char *value = ox_kv_find(&l->options, name);
-    require(value != NULL, name, "this option is missing");
-    return value;
-}
-
-static uint64_t option(const struct load *l, const char *name)
-{
-    return strtoull(option_text(l, name), NULL, 10);
-}
-
 // ---- records
 
-static unsigned draw(uint64_t *state, unsigned below)
-{
-    *state = *state * 6364136223846793005U + 1442695040888963407U;
-    return (unsigned)(*state >> 33) % below;
-}
-
-// An order of 100 to 500 bytes. Unless `schema` is 0, it follows the prefix of that id.
+// Unless `schema` is 0, the order follows the prefix of that id.
 static void sample_add_record(struct ox_kbatch *b, struct ox_str *plain, uint64_t *state, int64_t now_ms, uint32_t schema)
 {
-    static const char *const states[] = {"created", "paid", "packed", "shipped", "returned"};
-    char key[32], value[610] = {0};
-    int len = schema ? 5 : 0;
-    ox_put_be32((uint8_t *)value + 1, schema);
+    char key[32];
     int key_len = snprintf(key, sizeof key, "customer-%u", draw(state, 1000000));
-    unsigned order = draw(state, INT32_MAX);
-    len += snprintf(value + len, sizeof value - (size_t)len,
-                    "{\"order\":\"%08x\",\"customer\":\"%s\",\"state\":\"%s\",\"time\":%" PRId64 ",\"items\":[", order,
-                    key, states[order % 5], now_ms - draw(state, 100000));
-    for (unsigned items = draw(state, 7); items > 0; items--) {
-        unsigned article = draw(state, INT32_MAX);
-        len += snprintf(value + len, sizeof value - (size_t)len,
-                        "{\"article\":\"%08x\",\"quantity\":%u,\"cents\":%u,\"currency\":\"EUR\"}%s", article,
-                        1 + article % 9, draw(state, 20000), items > 1 ? "," : "");
-    }
-    len += snprintf(value + len, sizeof value - (size_t)len, "]}");
+    uint8_t prefix[5] = {0};
+    ox_put_be32(prefix + 1, schema);
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str value = {0};
+    ox_str_add(&value, prefix, schema ? sizeof prefix : 0);
+    order_add(&value, state, key, now_ms);
     struct ox_krecord record = {.timestamp = now_ms,
                                 .offset_delta = b->count,
                                 .key = {(const uint8_t *)key, (size_t)key_len},
-                                .value = {(const uint8_t *)value, (size_t)len}};
+                                .value = ox_span_of_str(&value)};
     ox_krecord_add(b, plain, &record);
 }
 
@@ -122,8 +85,8 @@ static void samples_build(struct load *l)
         struct ox_str plain = {0};
         struct ox_kbatch b = ox_kbatch_blank(0);
         b.attributes = (uint16_t)codecs[i % 3];
-        for (uint64_t n = option(l, "records"); n > 0; n--)
-            sample_add_record(&b, &plain, &state, (int64_t)ox_wall_ms(l->loop), (uint32_t)option(l, "schema"));
+        for (uint64_t n = option(&l->options, "records"); n > 0; n--)
+            sample_add_record(&b, &plain, &state, (int64_t)ox_wall_ms(l->loop), (uint32_t)option(&l->options, "schema"));
         l->plain_bytes[i] = plain.len;
         OX_ASSERT(ox_kbatch_parse(ox_span_of_buf(ox_kbatch_build(&b, ox_span_of_str(&plain))), &l->samples[i]) == OX_OK);
     }
@@ -133,8 +96,8 @@ static void samples_build(struct load *l)
 
 static struct ox_kafka_client *load_connect(struct load *l)
 {
-    struct ox_kafka_client *client =
-        ox_kafka_client_new(ox_posix_net(l->loop), option_text(l, "host"), (uint16_t)option(l, "port"), "production");
+    struct ox_kafka_client *client = ox_kafka_client_new(ox_posix_net(l->loop), option_text(&l->options, "host"),
+                                                         (uint16_t)option(&l->options, "port"), "production");
     ox_kafka_client_secure(client, l->security);
     l->opening++;
     return client;
@@ -247,7 +210,7 @@ static void producer_open(struct load *l, size_t number)
 {
     struct producer *p = ox_malloc(sizeof *p);
     *p = (struct producer){.load = l, .client = load_connect(l), .topic = l->topics[number % TOPICS], .next = number};
-    for (size_t i = 0; i < OX_MIN(option(l, "window"), WINDOW_MAX); i++) {
+    for (size_t i = 0; i < OX_MIN(option(&l->options, "window"), WINDOW_MAX); i++) {
         p->sends[i].producer = p;
         ox_list_push_back(&l->idle, &p->sends[i].link);
     }
@@ -256,7 +219,7 @@ static void producer_open(struct load *l, size_t number)
 
 static void producers_open(struct load *l)
 {
-    while (l->opening < OPENING_MAX && l->producers < option(l, "producers"))
+    while (l->opening < OPENING_MAX && l->producers < option(&l->options, "producers"))
         producer_open(l, l->producers++);
 }
 
@@ -328,21 +291,17 @@ int main(int argc, char **argv)
     ox_posix_log_init(&log, OX_LOG_WARN);
     ox_posix_retain_memory();
     struct load l = {.loop = ox_posix_loop_new(&log)};
-    for (int i = 1; i < argc; i++) {
-        char *value = argv[i], *name = strsep(&value, "=");
-        require(value != NULL, name, "expected NAME=VALUE");
-        ox_kv_set(&l.options, name, value);
-    }
+    options_read(&l.options, argc, argv);
     enum ox_err err = ox_kafka_security_new(ox_posix_net(l.loop), &l.options, &l.security, &why);
     require(!err, "the client properties", ox_str_get(&why));
-    l.rate = option(&l, "rate"); // produces in a second, or 0 for as many as possible
-    l.groups = option(&l, "groups");
-    l.duration_ns = option(&l, "ms") * OX_MS;
+    l.rate = option(&l.options, "rate"); // produces in a second, or 0 for as many as possible
+    l.groups = option(&l.options, "groups");
+    l.duration_ns = option(&l.options, "ms") * OX_MS;
     ox_list_init(&l.idle);
     ox_timer_init(&l.tick, l.loop, load_tick);
     samples_build(&l);
     for (size_t i = 0; i < TOPICS; i++)
-        l.topics[i] = ox_asprintf("%s-%zu", option_text(&l, "prefix"), i);
+        l.topics[i] = ox_asprintf("%s-%zu", option_text(&l.options, "prefix"), i);
     producers_open(&l);
     for (size_t i = 0; i < l.groups * TOPICS; i++)
         member_open(&l, i);
