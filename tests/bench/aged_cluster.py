@@ -303,12 +303,15 @@ class OnBucket(Embedded):
         self.bucket = self.enter_context(CountingBucket({}))
         self.link = self.enter_context(SqlLink(lambda: self.postgres.port))
 
+    @property
+    def database_url(self) -> str:
+        return self.postgres.url().replace(self.postgres.address, self.link.address)
+
     def connect(self, aging: bool) -> list[str]:
         delayed = self.delayed and not aging
         self.bucket.delays = {kind: seconds * delayed for kind, seconds in DELAYS.items()}
         self.link.delay = SQL_DELAY * delayed
-        url = self.postgres.url().replace(self.postgres.address, self.link.address)
-        return [f"metadataStoreUrl={url}", f"storageUrl={self.bucket.uri}", *(REPACKING if aging else ())]
+        return [f"metadataStoreUrl={self.database_url}", f"storageUrl={self.bucket.uri}", *(REPACKING if aging else ())]
 
     def settle(self) -> None:
         until(lambda: not self.bucket.keys("oxbow/j/"), "the repack")

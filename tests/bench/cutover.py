@@ -8,6 +8,9 @@ throughput  kafka-producer-perf-test on 16 partitions, through Oxbow and directl
 gaps        the longest time without an acknowledgement in ten minutes of the load of ack_gaps.py, through Oxbow and
             directly. Both run at the same time, so that a pause of Kafka or of the machine hits both.
 
+A forwarded write waits for Kafka and then for a sync of the copy. The side "disk" of the part latency shows the least
+time of that sync: a bare loop writes and syncs the same bytes, while the producer writes directly.
+
 The side "direct" writes to a topic that is not mirrored. The side "copied" writes directly too, but Oxbow copies the
 topic meanwhile, which shows how much of the cost is the copy's. Kafka's JIT compiler is warmed up first, and the sides
 take turns. The exit status is 1 if a target is missed.
@@ -32,12 +35,14 @@ from kafka_as_shipped import Cluster, produce, warm_up  # noqa: E402
 from kafka_server import Kafka  # noqa: E402
 from mirroring import Log, Mirror, until  # noqa: E402
 from oxbowd import Broker  # noqa: E402
+from perf_tools import PAYLOAD  # noqa: E402
 from receipts import producing  # noqa: E402
 from report import Median  # noqa: E402
-from setups import new_peers, start_oxbow  # noqa: E402
+from setups import SCRATCH, new_peers, start_oxbow  # noqa: E402
 from stream import repeating  # noqa: E402
 
 RATE, PARTITIONS, BATCH_BYTES = 5000, 16, 16384
+SYNC_RATE = 200  # the producer sends a batch at least every 5 ms
 AFTERMATH_SECONDS = 2  # after the promotion's answer; what happens in them counts as its effect
 PAUSE_MS, PAUSE_FACTOR, ADDED_MS, THROUGHPUT_SHARE = 200, 12, 15, 0.7
 GAP_PARTITIONS, ADDED_GAP_MS = 3, 50
@@ -139,8 +144,17 @@ class Cutover:
             detail = f"before it {r['latency before']:.0f}; longest gap {r['gap']:.0f}; pauseMs {r['broker']:.0f}"
             self.bench.row(title, f"<= {most}", f"{r['latency']:.0f}", r["latency"] <= most, detail)
 
+    def bare_syncs(self, side: Side) -> Results:
+        ms, size = round(self.args.seconds * 1000), RATE * len(PAYLOAD) // SYNC_RATE
+        load = f"--size {size} --rate {SYNC_RATE} --warmup {ms}ms --duration {ms}ms"
+        with self.topic("direct", PARTITIONS) as log, producing(log.bootstrap, log.name, RATE):
+            got = self.bench.bench("disk", side, "--dir", SCRATCH, *load.split())
+        return {key: got["latencyUs"][key] / 1e3 for key in ("p50", "p99")}
+
     def percentiles(self, side: Side) -> Results:
         """The first half of the load warms the producer's JIT compiler up."""
+        if side.name == "disk":
+            return self.bare_syncs(side)
         with self.topic(side.name, PARTITIONS) as log, producing(log.bootstrap, log.name, RATE) as receipts:
             time.sleep(self.args.seconds)
             began = time.monotonic()
@@ -150,7 +164,7 @@ class Cutover:
         return {"p50": ms[len(ms) // 2], "p99": ms[len(ms) * 99 // 100]}
 
     def latency(self) -> None:
-        medians = self.bench.turns("latency", SIDES, self.percentiles)
+        medians = self.bench.turns("latency", [*SIDES, Side("disk", 0, 0)], self.percentiles)
         for key in ("p50", "p99"):
             forwarded, direct = (medians[side][key].rounds for side in ("forwarded", "direct"))
             added = Median(ours - theirs for ours, theirs in zip(forwarded, direct, strict=True))

@@ -11,7 +11,7 @@ Parts:
   sustained  four producers with batches of 1 MB send 50 MB/s to the side oxbow; this needs 10 GB of memory
   commits    a librdkafka member of each group protocol commits 1,000 times a second to the side off, without waiting
 Cases:
-  commit       commitSync in a loop
+  commit       commitSync in a loop. For Oxbow, pgbench then times a bare INSERT over the same path to PostgreSQL.
   send         send().get() in a loop
   transact     transactions with one record and one offset
   latency      1,000 records/s to 16 partitions
@@ -32,9 +32,11 @@ import argparse
 import contextlib
 import functools
 import json
+import math
 import statistics
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
@@ -58,7 +60,7 @@ from memory_bucket import MemoryBucket  # noqa: E402
 from object_stores import use_dummy_credentials  # noqa: E402
 from peers import Peers  # noqa: E402
 from perf_tools import PAYLOAD  # noqa: E402
-from postgres import NEWEST, Postgres  # noqa: E402
+from postgres import NEWEST, ROLE, Postgres, program  # noqa: E402
 from records import create, write  # noqa: E402
 from release_build import release_build  # noqa: E402
 from server import announce  # noqa: E402
@@ -157,9 +159,12 @@ class Cluster(KafkaSide):
 
 
 class OxbowCluster(Cluster):
-    def __init__(self, name: str, brokers: BenchCluster, bucket: MemoryBucket, pair: list[Postgres]) -> None:
+    def __init__(
+        self, name: str, brokers: BenchCluster, bucket: MemoryBucket, pair: list[Postgres], database_url: str
+    ) -> None:
         self.members, self.bucket, (self.primary, self.standby) = brokers.members, bucket, pair
         self.pulsar_url = self.members[0].url
+        self.database_url = database_url
         super().__init__(name, self.members[0].bootstrap, [member.process.pid for member in self.members])
 
     def usage(self) -> Results:
@@ -176,6 +181,17 @@ class OxbowCluster(Cluster):
             if (key := name.removeprefix("oxbow_fast_writes_").removeprefix("oxbow_ml_")) != name:
                 totals[key] = totals.get(key, 0) + value
         return totals
+
+    def bare_insert_ms(self, seconds: float) -> float:
+        """The median time of a transaction that only inserts a small row."""
+        self.primary.sql("CREATE TABLE IF NOT EXISTS bare (data bytea)", user=ROLE)
+        with tempfile.TemporaryDirectory() as folder:
+            Path(folder, "script").write_text(f"INSERT INTO bare VALUES ('{'x' * 200}')")
+            options = "--no-vacuum", "--protocol=prepared", f"--time={math.ceil(seconds)}", "--file=script", "--log"
+            command = [program("pgbench", self.primary.version), *options, self.database_url]
+            subprocess.run(command, cwd=folder, check=True, stdout=subprocess.DEVNULL)
+            lines = next(Path(folder).glob("pgbench_log.*")).read_text().splitlines()
+        return statistics.median(int(line.split()[2]) for line in lines) / 1e3
 
     def sizes(self) -> Results:
         """In MB, and the number of brokers that use rows."""
@@ -242,7 +258,7 @@ def start_aged(stack: contextlib.ExitStack, peers: Peers, settings: list[str]) -
     pair = [history.postgres, peers.postgres_standby(history.postgres)]
     brokers = stack.enter_context(BenchCluster(*history.connect(aging=False), *settings, metadata="", storage=""))
     history.distribute(brokers.start(3))  # otherwise the balancer does it during the rounds
-    return OxbowCluster("oxbow", brokers, history.bucket, pair)
+    return OxbowCluster("oxbow", brokers, history.bucket, pair, history.database_url)
 
 
 @contextlib.contextmanager
@@ -272,7 +288,7 @@ def clusters(names: list[str], *settings: str, aged: bool = False, delay: float 
             if name == "released":
                 brokers.new_member = type("Released", (Member,), {"build": release_build()})
             brokers.start(3)
-            return OxbowCluster(name, brokers, brokers.bucket, pair)
+            return OxbowCluster(name, brokers, brokers.bucket, pair, url.partition("?")[0])
 
         yield [start(name) for name in names]
 
@@ -315,6 +331,7 @@ def report_comparison(bench: Bench, cases: dict[str, Case], medians: Medians) ->
         for side, results in medians.items():
             if found := {key: results[f"{name}/{key}"] for key in COSTS if f"{name}/{key}" in results}:
                 costs[f"{name}, {side}"] = found
+    add_row(bench, "a bare INSERT: p50, ms", medians, Figure("commit/bare"), "kafka")
     for name in ("latency", "16"):
         add_row(bench, f"{CASES[name].title}: PUTs per second", medians, Figure(f"{name}/PUTs/s", most=1), "off")
     print_costs(costs)
@@ -326,6 +343,8 @@ def compare(bench: Bench, clients: Clients) -> None:
 
     def measure(side: Cluster) -> Results:
         got = {name: clients.measure(side, case, args.seconds) for name, case in cases.items() if side.serves(case)}
+        if "commit" in got and isinstance(side, OxbowCluster):
+            got["commit"]["bare"] = side.bare_insert_ms(cases["commit"].seconds(args.seconds))
         return {f"{name}/{key}": value for name, results in got.items() for key, value in results.items()}
 
     announce("The topics", configs := AGED_CONFIGS if args.aged else {})

@@ -12,7 +12,11 @@ Cases:
   latency  from produce to consume, one record at a time, with librdkafka
 
 A trial tells how many records a side needs for --seconds, and a round that ends sooner is repeated with more. A minute
-can fill 40 GB of disk. The null server shows the client's own limit. The exit status is 1 if a target is missed.
+can fill 40 GB of disk.
+
+With one broker, the null server shows the client's own limit. With three copies, the bookies have the settings of
+docs/operate/bookkeeper.md, and the side "bare" shows their limit: BookKeeper's own client (BookieLoad.java) writes and
+reads entries of the batches' size. The exit status is 1 if a target is missed.
 """
 
 import argparse
@@ -21,22 +25,36 @@ import resource
 import subprocess
 import sys
 import time
-from contextlib import ExitStack
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from functools import partial
 from pathlib import Path
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
 import shipped  # noqa: E402
 from beside_kafka import write_to_each  # noqa: E402
-from beside_pulsar import Bench, Results, cpu_seconds, wait_until_idle  # noqa: E402
-from kafka_as_shipped import Cluster, backlog, ceiling, compare_latency, start_one, start_three, warm_up_all  # noqa: E402
+from beside_pulsar import Bench, Results, Side, cpu_seconds, wait_until_idle  # noqa: E402
+from kafka_as_shipped import (  # noqa: E402
+    STORED_BYTES,
+    TUNED,
+    Cluster,
+    backlog,
+    ceiling,
+    compare_latency,
+    start_one,
+    start_three,
+    warm_up_all,
+)
 from kafka_server import tool_command  # noqa: E402
 from oxbowd import Broker  # noqa: E402
 from perf_tools import consuming  # noqa: E402
 from server import announce  # noqa: E402
-from setups import new_peers  # noqa: E402
+from setups import java_client, new_peers  # noqa: E402
 
 PARTITIONS, CACHED_RECORDS = 16, 1_000_000
-OPTIONS = {"default": [], "large": ["--command-property", "batch.size=262144"]}
+BATCH_BYTES = {"default": 16384, "large": 262144}
+OPTIONS = {"default": [], "large": ["--command-property", f"batch.size={BATCH_BYTES['large']}"]}
+BARE_WARMUP_SECONDS = 10
 TRIAL_RECORDS = {"one": 2_000_000, "three": 600_000}
 SUMMARY = re.compile(
     r"(\d+) records sent, ([\d.]+) records/sec.* ([\d.]+) ms max latency, (\d+) ms 50th.* (\d+) ms 99th"
@@ -78,10 +96,41 @@ def consume(side: Cluster, topic: str, records: int) -> Results:
     return {"consumer: records/s": rate, "consumer: seconds": records / rate} | costs
 
 
+class BareClient(Side):
+    """BookieLoad.java. Its rates are the records that its bytes would hold."""
+
+    def __init__(self, java: subprocess.Popen[str]) -> None:
+        super().__init__("bare", 0, java.pid)
+        self.java = java
+
+    def rate(self, *command: object) -> float:
+        print(*command, file=self.java.stdin, flush=True)
+        return float(self.java.stdout.readline()) / STORED_BYTES
+
+    def measure(self, case: str, seconds: float) -> Results:
+        wait_until_idle(30)
+        results = {"producer: records/s": self.rate("write", PARTITIONS, BATCH_BYTES[case], seconds)}
+        if case == "default":
+            wait_until_idle()
+            results["consumer: records/s"] = self.rate("read")
+        self.rate("delete")
+        return results
+
+
+@contextmanager
+def bare_client(oxbow: Broker, case: str) -> Iterator[list[BareClient]]:
+    uri = dict(setting.split("=", 1) for setting in oxbow.settings)["bookkeeperMetadataServiceUri"]
+    with java_client("BookieLoad.java", uri, jars="bookkeeper") as java:
+        (client := BareClient(java)).measure(case, BARE_WARMUP_SECONDS)
+        yield [client]
+
+
 def compare_tools(bench: Bench, sides: list[Cluster], part: str, case: str) -> None:
     needed: dict[str, int] = {}  # records, by side
 
-    def measure(side: Cluster) -> Results:
+    def measure(side: Cluster | BareClient) -> Results:
+        if isinstance(side, BareClient):
+            return side.measure(case, bench.args.seconds)
         while True:
             records = bench.args.records or needed.get(side.name, TRIAL_RECORDS[part])
             with side.topics(1, PARTITIONS) as prefix:
@@ -91,8 +140,8 @@ def compare_tools(bench: Bench, sides: list[Cluster], part: str, case: str) -> N
             margin = 1.15 if side.name in needed else 1.4  # a trial is slow, because its JVM is cold for most of it
             needed[side.name] = round(results["producer: records/s"] * bench.args.seconds * margin)
 
-    with ceiling(PARTITIONS) as null:
-        medians = bench.turns(f"{part}, {case}", sides + (null if part == "one" else []), measure)
+    with ceiling(PARTITIONS) if part == "one" else bare_client(sides[0].oxbow, case) as limit:
+        medians = bench.turns(f"{part}, {case}", sides + limit, measure)
     for key in medians["oxbow"]:
         bench.ratio(f"{part}, {case}, {key}", medians, key, least=1 if key.endswith("records/s") else 0)
 
@@ -116,7 +165,8 @@ def compare_cached(bench: Bench, sides: list[Cluster], part: str) -> None:
 
 
 def main() -> None:
-    starts, others = {"one": start_one, "three": start_three}, {"latency": compare_latency, "cached": compare_cached}
+    starts = {"one": start_one, "three": partial(start_three, **TUNED)}
+    others = {"latency": compare_latency, "cached": compare_cached}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--parts", nargs="+", choices=starts, default=list(starts))
     parser.add_argument("--cases", nargs="+", choices=[*others, *OPTIONS], default=[*others, *OPTIONS])
