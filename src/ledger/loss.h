@@ -10,7 +10,7 @@ enum loss_kind {
     LOSS_CLUSTERS_CLOSED,
     LOSS_CLUSTER_UNKNOWN, // the backup lacks it
     LOSS_CLUSTER_UNMOVED, // it may have been restored with the metadata
-    LOSS_BUCKET_MISSED,   // brokers may have run without a bucket that this restore registers
+    LOSS_CLUSTER_MISSED,  // brokers may have run without a storage that this restore registers
     LOSS_ENDS_UNKNOWN,    // the offsets of all topics jump, because of the above or a lost journal object
     // Of a bucket. These have no holder either, and the first two may have held entries of any ledger.
     LOSS_JOURNAL_OBJECT,

@@ -241,7 +241,8 @@ static ox_step filler_judge(struct ox_seq *s)
     if (f->fetch.original)
         filler_add_address(f);
     for (size_t i = 0; f->fetch.original && i < f->fetch.registered.count; i++)
-        ox_kv_remove(&f->request->buckets, f->fetch.registered.pairs[i].key);
+        if (ox_kv_find(&f->copies, f->fetch.registered.pairs[i].key))
+            ox_kv_remove(&f->request->added, f->fetch.registered.pairs[i].key);
     ox_str_adds(&f->request->omitted, ox_str_get(&f->fetch.omitted));
     f->request->lacks_records = !f->fetch.records_changes;
     filler_print_plan(f);
@@ -271,12 +272,14 @@ static ox_step filler_fetch(struct ox_seq *s)
     struct filler *f = filler_of(s);
     struct backend *be = f->backend;
     f->uri = filler_dup_uri(f, *f->request->from_bucket ? f->request->from_bucket : be->store_uri);
-    for (size_t i = 0; f->uri && i < f->request->buckets.count; i++) {
+    for (size_t i = 0; f->uri && i < f->request->added.count; i++) {
+        if (!ox_storage_uri_is_bucket(f->request->added.pairs[i].value)) // only a bucket's copy replaces its original
+            continue;
         OX_CLEANUP(ox_free_ptr)
-        char *uri = filler_dup_uri(f, f->request->buckets.pairs[i].value);
+        char *uri = filler_dup_uri(f, f->request->added.pairs[i].value);
         if (!uri)
             return OX_FINISH(s, OX_E_INVALID);
-        ox_kv_set(&f->copies, f->request->buckets.pairs[i].key, uri);
+        ox_kv_set(&f->copies, f->request->added.pairs[i].key, uri);
     }
     struct ox_bucket *connection = NULL;
     enum ox_err err = f->uri ? opener_connect_bucket(&be->opener, f->uri, be->trouble, &connection) : OX_E_INVALID;

@@ -29,7 +29,7 @@ struct options {
     const char *data_dir;
     const char **sets; // of sources
     bool check_only, restore, accept_loss, dry_run, replaces_original;
-    struct ox_kv buckets; // to register in a restore
+    struct ox_kv added;   // storages to register in a restore
     struct ox_kv older;   // storages that come from a backup
     const char *list_id;  // of the losses that are accepted, or NULL
     const char *from_bucket; // NULL, its URI, or "" for storageUrl
@@ -45,7 +45,7 @@ static const char usage[] =
     "       oxbowd [--config FILE] [--data DIR] --copy-metadata-to URL | --copy-settings-to URL\n"
     "       oxbowd [--config FILE] [--data DIR] --restore-metadata [--dry-run] [--accept-loss[=LIST]]\n"
     "              [--from-bucket[=URI] [--snapshot NUMBER]] [--replace-original]\n"
-    "              [--register-bucket NAME=URI]... [--restored-storage NAME]...\n"
+    "              [--register-storage NAME=URI]... [--restored-storage NAME]...\n"
     "       oxbowd [--config FILE] [--data DIR] --replace-original\n"
     "       oxbowd --help-config | --version | --help\n"
     "\n"
@@ -83,8 +83,9 @@ static const char usage[] =
     "                    likewise, but only if the losses are those for which an earlier run has printed this id\n"
     "  --restored-storage NAME\n"
     "                    tell --restore-metadata that this storage comes from a backup, such as of the bookies' disks\n"
-    "  --register-bucket NAME=URI\n"
-    "                    let --restore-metadata recover a bucket that was registered after the backup\n"
+    "  --register-storage NAME=URI\n"
+    "                    let --restore-metadata recover a storage that was registered after the backup, such as\n"
+    "                    two=embedded:/srv/two; --register-bucket is another name for this option\n"
     "  --help-config     list all keys with defaults and ranges; \"live\" keys can change at run time\n";
 
 // One sentence for the user; the journal gets its priority, too.
@@ -122,14 +123,14 @@ static int print_config_help(void)
 }
 
 // The argument is not shown, because a mistaken URI may hold a secret.
-static int parse_bucket(struct options *o, const char *text)
+static int parse_added(struct options *o, const char *text)
 {
     const char *equals = strchr(text, '=');
-    if (!equals || !ox_storage_uri_is_bucket(equals + 1))
-        return usage_error("--register-bucket needs", "NAME=s3://BUCKET/PREFIX");
+    if (!equals || strcspn(text, ":/?") < (size_t)(equals - text)) // a URI alone can have a "=" too
+        return usage_error("--register-storage needs", "NAME=URI, such as two=embedded:DIR or cloud=s3://BUCKET/PREFIX");
     OX_CLEANUP(ox_free_ptr)
     char *name = ox_strndup(text, (size_t)(equals - text));
-    ox_kv_add(&o->buckets, name, equals + 1);
+    ox_kv_add(&o->added, name, equals + 1);
     return -1;
 }
 
@@ -172,6 +173,7 @@ static const struct option long_options[] = {
     {"dry-run", no_argument, NULL, 'n'},
     {"accept-loss", optional_argument, NULL, 'a'},
     {"restored-storage", required_argument, NULL, 'R'},
+    {"register-storage", required_argument, NULL, 'b'},
     {"register-bucket", required_argument, NULL, 'b'},
     {"help-config", no_argument, NULL, 'H'},
     {"version", no_argument, NULL, 'V'},
@@ -203,7 +205,7 @@ static int parse_one(struct options *o, int argc, char **argv)
     case 'n': o->dry_run = true; break;
     case 'a': return parse_accept_loss(o, optarg);
     case 'R': ox_kv_set(&o->older, optarg, ""); break;
-    case 'b': return parse_bucket(o, optarg);
+    case 'b': return parse_added(o, optarg);
     case 'H': return print_config_help();
     case 'V': return printf("oxbowd %s\n", OX_VERSION) < 0;
     case 'h': return fputs(usage, stdout) < 0;
@@ -397,7 +399,7 @@ static int run(struct ox_config *c, const struct options *o)
             .config = c, .data_dir = o->data_dir, .cwd = cwd, .log = &log, .ended = on_ended, .ready = on_ready, .late = on_late}};
     struct restore_request restore = {
         .accept_loss = o->accept_loss, .list_id = o->list_id, .older = o->older, .say = print_report};
-    ox_kv_copy(&restore.buckets, &o->buckets);
+    ox_kv_copy(&restore.added, &o->added);
     restore.dry_run = o->dry_run;
     restore.from_bucket = o->from_bucket;
     restore.replaces_original = o->replaces_original;
@@ -410,7 +412,7 @@ static int run(struct ox_config *c, const struct options *o)
     run_reports(&log, opener_absolute(cwd, o->data_dir));
     run_ports(&p, &log);
     run_loop(&p, o);
-    ox_kv_fini(&restore.buckets);
+    ox_kv_fini(&restore.added);
     restore_request_fini(&restore);
     bool trouble = p.broker.trouble.len > 0;
     if (trouble)
@@ -486,8 +488,8 @@ int main(int argc, char **argv)
     if (status < 0 && o.replaces_original && (o.copy_to || o.settings_to))
         status = usage_error("--replace-original cannot be combined with",
                              o.copy_to ? "--copy-metadata-to" : "--copy-settings-to");
-    if (status < 0 && o.buckets.count > 0 && !o.restore)
-        status = usage_error("--register-bucket needs", "--restore-metadata");
+    if (status < 0 && o.added.count > 0 && !o.restore)
+        status = usage_error("--register-storage needs", "--restore-metadata");
     if (status < 0 && o.older.count > 0 && !o.restore)
         status = usage_error("--restored-storage needs", "--restore-metadata");
     if (status < 0 && o.restore && o.copy_to)
@@ -498,7 +500,7 @@ int main(int argc, char **argv)
     if (status < 0)
         status = configured(&o);
     ox_free(o.sets);
-    ox_kv_fini(&o.buckets);
+    ox_kv_fini(&o.added);
     ox_kv_fini(&o.older);
     return status;
 }

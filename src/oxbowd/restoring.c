@@ -78,7 +78,7 @@ static ox_step restoring_run(struct ox_seq *s)
         !be->config->pulsarGuestMode && (be->config->undoGraceSeconds > 0 || be->config->undoGraceSecondsOnBucket > 0);
     be->restore->enforces_rights = be->config->authenticationEnabled;
     be->restore->changes = &be->changes;
-    be->opener.used_only = true;
+    be->opener.used_only = be->guard.adopting = true;
     restore_run(be->storage, &be->mledgers, restoring_step(s), be->restore, be->trouble);
     return OX_THEN(s, restoring_advance);
 }

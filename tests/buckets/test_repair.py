@@ -81,7 +81,7 @@ def test_a_bucket_names_the_storage_that_a_restored_data_directory_lacks(broker,
     done = broker.restore_metadata(status=1)
     assert "storage two is not in the backup" in done.stdout
     assert "storage gone" not in done.stdout
-    report = broker.restore_metadata("--register-bucket", f"two={bucket.uri('two')}").stdout
+    report = broker.restore_metadata("--register-storage", f"two={bucket.uri('two')}").stdout
     produce(broker.start(), [20])
     assert offsets(broker) == {number: number for number in range(20)} | {20: announced_jump(report) + 20}
 

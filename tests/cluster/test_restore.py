@@ -162,6 +162,22 @@ def test_store_that_the_backup_does_not_know(broker):
     assert next_offset(broker.start()) >= 20
 
 
+@pytest.mark.parametrize("ending", ["stop", "kill"])  # after a kill, only the journal has the store's ledgers
+def test_a_restore_adds_a_store_that_the_backup_does_not_know(broker, ending):
+    back_up(broker)
+    register(broker)
+    switch_and_produce(broker)
+    getattr(broker, ending)()
+    put_back(broker, "metadata")
+    if ending == "stop":
+        assert "add --register-storage two=URI" in run_restore(broker).stdout
+    done = run_restore(broker, "--register-storage", f"two=embedded:{broker.folder}/two")
+    assert (done.returncode, losses(done)) == (0, []), done.stderr
+    produce(broker.start(), "k", [20])
+    assert fetch(broker, "k", 20) == {number: number for number in range(20)} | {20: JUMP + 20}
+    clusters(broker, "switch", "two", "--wait")
+
+
 def test_two_histories_with_the_same_offsets_are_listed(broker):
     two, other = broker.folder / "two", broker.folder / "other"
     register(broker)

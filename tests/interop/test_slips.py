@@ -166,6 +166,30 @@ def test_another_brokers_store_is_not_registered(broker, other, has_owner_file):
     assert consume(other.start())[0] == list(range(10))
 
 
+def test_a_restore_adds_no_store_but_its_own(broker, other, tmp_path):
+    def refusal(directory, option="--register-storage"):
+        before = listing(directory)
+        done = broker.restore_metadata("--accept-loss", option, f"two=embedded:{directory}", status=1)
+        assert listing(directory) == before
+        return done.stderr
+
+    publish(other.start(), 0, 10)
+    register(other, tmp_path / "unused")
+    broker.stop()
+    (tmp_path / "empty").mkdir()
+    assert "there is no store" in refusal(tmp_path / "empty", "--register-bucket")
+    assert "there is no store" in refusal(tmp_path / "typo") and not (tmp_path / "typo").exists()
+    assert "is in use" in broker.restore_metadata(f"--register-storage=two=embedded:{other.data}/store", status=1).stderr
+    other.kill()
+    assert "there is no store" in refusal(other.data)
+    assert "belong to another cluster" in refusal(other.data / "store")
+    assert "holds no ledger of this cluster" in refusal(tmp_path / "unused")
+    assert consume(other.start())[0] == list(range(10))
+    other.stop()
+    assert "belong to another cluster" in refusal(other.data / "store")
+    assert "two" not in broker.start().ctl("storage", "list").stdout
+
+
 @pytest.mark.parametrize("name", ["metadata", "metadata/data.mdb", "store"])
 def test_missing_part_of_the_data_directory_stops_the_start(broker, name):
     publish(broker, 0, 10)

@@ -144,7 +144,7 @@ restore:
   enabled: false
   # The id that an earlier Job has printed after its list of losses. Empty: it restores only if nothing is lost.
   acceptLoss: ""
-  # Further options, such as --restored-storage=NAME or --register-bucket=NAME=URI.
+  # Further options, such as --restored-storage=NAME or --register-storage=NAME=URI.
   extraArgs: []
 
 # How long a broker may take to start, for example to replay its journal or to recover from a failover of PostgreSQL.

@@ -15,7 +15,7 @@ struct ox_bucket;
 // The end of the refusal of a bucket that this cluster has used after its metadata was backed up.
 #define OX_BUCKET_PLACE_USED_WHY                                                                           \
     "this cluster has used the prefix, but its metadata comes from a backup that predates that; stop all " \
-    "brokers and run oxbowd --restore-metadata --register-bucket NAME=URI"
+    "brokers and run oxbowd --restore-metadata --register-storage NAME=URI"
 
 // The end of every refusal that the loss of all metadata can cause.
 #define OX_BUCKET_PLACE_LOST_REMEDY \

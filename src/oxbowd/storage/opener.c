@@ -147,7 +147,10 @@ static void opener_open(struct ox_place_opener *opener, struct ox_op *op, const 
         config.segment_bytes = o->segment_bytes;
     if (o->table.open)
         config.table = o->table;
-    ox_store_open(o->loop, o->fs, op, &config, ret);
+    if (o->used_only && !existing)
+        opener_adopt_store(o, op, &config, why, ret);
+    else
+        ox_store_open(o->loop, o->fs, op, &config, ret);
 }
 
 static void opener_check(struct ox_place_opener *opener, struct ox_op *op, const char *uri, struct ox_str *why)

@@ -43,7 +43,7 @@ struct opener {
     struct ox_fast_writes *fast;    // public: for buckets, or NULL
     const char *instance;           // public: the cluster's id; NULL while there is none
     bool restoring;                 // public: a bucket of this instance opens even if those descriptions are missing
-    bool used_only;                 // public: an empty prefix is refused
+    bool used_only;                 // public: a new bucket or store must hold data of this instance
     const char *cwd;                // public: absolute; where relative directories begin
     const char *data; // public: absolute; the data folder, in which metadata is: no storage may have it in it; NULL: none
     struct ox_table_source table; // public: of the stores' ledger tables; zeroed: LMDB
@@ -60,6 +60,10 @@ void opener_open_bookies(const struct opener *o, struct ox_op *op, const char *n
                          struct ox_str *why, struct ox_place **ret);
 // Likewise for a bucket. Unless it is `existing`, it must first pass opener_check_bucket.
 void opener_open_bucket(const struct opener *o, struct ox_op *op, const char *name, const char *uri, bool existing,
+                        struct ox_str *why, struct ox_place **ret);
+// Opens an embedded store like ox_store_open, but only if its ledgers name this instance. It changes no other store.
+// Its own errors, each explained in `why`: NOT_FOUND (there is no store), CONFLICT (it has no such ledger).
+void opener_adopt_store(const struct opener *o, struct ox_op *op, const struct ox_store_config *config,
                         struct ox_str *why, struct ox_place **ret);
 // Connects to a bucket without any request. The caller closes *ret. On an error, `why` gets the cause.
 enum ox_err opener_connect_bucket(const struct opener *o, const char *uri, struct ox_str *why, struct ox_bucket **ret) OX_CHECKED;

@@ -10,6 +10,7 @@
 #include "mledger/pulsar.h"
 #include "mledger/rename.h"
 #include "recovery/restore/restore_int.h"
+#include "recovery/safety/storage_names.h"
 #include "recovery/snapshots/exposure.h"
 
 static void line_add_holder(struct ox_str *line, const char *path)
@@ -91,9 +92,9 @@ static void line_add_storage_loss(struct ox_str *line, const struct loss *l, con
         break;
     case LOSS_CLUSTER_UNKNOWN:
         ox_str_addf(line,
-                    "storage %s is not in the backup, so the ledgers written there stay unknown; if it is a bucket, "
-                    "add --register-bucket",
-                    l->clusters);
+                    "storage %s is not in the backup, so the ledgers written there stay unknown; to recover them, "
+                    "add --register-storage %s=URI with its address, such as embedded:DIR or s3://BUCKET/PREFIX",
+                    l->clusters, strcmp(l->clusters, STORAGE_NAME_UNKNOWN) == 0 ? "NAME" : l->clusters);
         break;
     case LOSS_CLUSTER_UNMOVED:
         ox_str_addf(line,
@@ -101,9 +102,9 @@ static void line_add_storage_loss(struct ox_str *line, const struct loss *l, con
                     "after the backup is lost",
                     cluster, report_part(ox_router_place(router, l->place)));
         break;
-    case LOSS_BUCKET_MISSED:
+    case LOSS_CLUSTER_MISSED:
         ox_str_adds(line,
-                    "if a broker has run on this backup, the messages that it took can collide with the bucket's");
+                    "if a broker has run on this backup, the messages that it took can collide with the added storage's");
         break;
     case LOSS_ENDS_UNKNOWN:
         ox_str_adds(

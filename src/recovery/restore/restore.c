@@ -35,7 +35,7 @@ struct run {
     uint64_t restored_ms;  // when an earlier restore of this metadata had written its whole plan, or 0
     bool may_lack_commits; // the metadata, as it was before the restore
     bool is_quick;         // it examines only the ledgers that may differ from the metadata
-    size_t bucket;         // of the request, that is registered next
+    size_t added;          // the request's storage that is registered next
     uint32_t place;
     struct ox_op step;
     struct ox_meta_children brokers, guests;
@@ -140,18 +140,18 @@ static ox_step run_brokers_listed(struct ox_seq *s)
     return OX_GOTO(s, run_register);
 }
 
-// Such a bucket is ahead of the metadata, so no broker uses it before a restore has ended.
+// Such a storage is ahead of the metadata, so no broker uses it before a restore has ended.
 static ox_step run_register(struct ox_seq *s)
 {
     struct run *u = run_of(s);
-    if (u->bucket == u->request->buckets.count)
+    if (u->added == u->request->added.count)
         return OX_GOTO(s, run_check_names);
-    const struct ox_kv_pair *bucket = &u->request->buckets.pairs[u->bucket++];
+    const struct ox_kv_pair *added = &u->request->added.pairs[u->added++];
     ox_seq_bind(s, &u->call.op, "restore.register");
     if (u->pass == RUN_PREVIEW)
-        ox_storage_preview(u->storage, &u->call, bucket->key, bucket->value);
+        ox_storage_preview(u->storage, &u->call, added->key, added->value);
     else
-        ox_storage_register(u->storage, &u->call, bucket->key, bucket->value, NULL);
+        ox_storage_register(u->storage, &u->call, added->key, added->value, NULL);
     return OX_WAIT(s, run_registered);
 }
 
@@ -352,8 +352,8 @@ static void run_list_unmoved(struct run *u)
         if (one_is_ahead || (place->caps.multi_broker && u->request->went_back))
             losses_add(&u->plan.losses, (struct loss){.kind = LOSS_CLUSTER_UNMOVED, .place = i});
     }
-    if (u->request->buckets.count > 0 && u->plan.losses.count > known)
-        losses_add(&u->plan.losses, (struct loss){.kind = LOSS_BUCKET_MISSED});
+    if (u->request->added.count > 0 && u->plan.losses.count > known)
+        losses_add(&u->plan.losses, (struct loss){.kind = LOSS_CLUSTER_MISSED});
 }
 
 static void run_list_unsearched(struct run *u)
@@ -486,7 +486,7 @@ static ox_step run_end_preview(struct ox_seq *s)
     }
     ox_meta_children_fini(&u->brokers);
     ox_meta_children_fini(&u->guests);
-    u->bucket = 0;
+    u->added = 0;
     u->pass = RUN_FENCED;
     return OX_GOTO(s, run_list_brokers);
 }

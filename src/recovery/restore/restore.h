@@ -19,7 +19,7 @@ struct restore_request {
     void *ctx;                                // in
     struct generation_findings mismatched;    // in: the clusters that do not match; the caller frees it
     const char *clusters;    // in, or NULL: the names registered before the restore, separated by spaces
-    struct ox_kv buckets;    // in: the names and URIs of buckets that the backup lacks; the caller frees it
+    struct ox_kv added;      // in: the names and URIs of storages that the backup lacks; the caller frees it
     bool went_back;          // in: the data directory has seen newer metadata
     bool is_elsewhere;       // in: the data directory has not run on this shared metadata store
     bool outdated;           // in: a storage is ahead of the metadata, or was taken over
@@ -42,7 +42,7 @@ struct restore_request {
 void restore_request_fini(struct restore_request *request);
 // Repairs the nodes of all topics, and moves the id generators past every id that may have been used. No broker may be
 // running. Unless it is automatic, it writes nothing before its plan is accepted. On an error, `trouble` gets a sentence.
-// The request's buckets are registered in `st`, which must not have been started.
+// The request's added storages are registered in `st`, which must not have been started.
 // Errors: CONFLICT (live brokers, or a loss that was not accepted), those of a registration, and
 // those of the metadata store and the clusters.
 void restore_run(struct ox_storage *st, struct ox_ml_factory *f, struct ox_op *op, struct restore_request *request,

@@ -82,8 +82,9 @@ static ox_step check_unreadable(struct ox_seq *s)
 static enum ox_err check_not_ours(struct check *c)
 {
     ox_str_addf(c->why, "%s holds a store that this broker's metadata does not know: %s", c->dir,
-                c->guard->started ? "it belongs to another broker, or was registered after the backup that was "
-                                    "restored; choose an empty directory"
+                c->guard->started ? "if it belongs to another broker, choose an empty directory; if it was registered "
+                                    "after the backup that was restored, stop all brokers and run oxbowd "
+                                    "--restore-metadata --register-storage NAME=URI"
                                   : "the metadata is missing, or the store belongs to another broker; restore the "
                                     "metadata, or move the store away to start empty");
     return OX_E_CONFLICT;
@@ -125,7 +126,7 @@ static ox_step check_files(struct ox_seq *s)
     if (s->err != OX_OK && s->err != OX_E_NOT_FOUND)
         return OX_FINISH(s, s->err);
     const char *foreign = check_find(c, name_is_foreign);
-    if (foreign && !c->existing && (c->guard->started || !check_find(c, name_is_store))) {
+    if (foreign && !c->existing && !c->guard->adopting && (c->guard->started || !check_find(c, name_is_store))) {
         ox_str_addf(c->why, "%s holds other files, such as ", c->dir);
         ox_name_encode(c->why, foreign);
         ox_str_adds(c->why, "; choose an empty directory");
@@ -160,7 +161,7 @@ static ox_step check_generation(struct ox_seq *s)
     struct check *c = check_of(s);
     if (s->err != OX_OK && s->err != OX_E_NOT_FOUND)
         return check_unreadable(s);
-    if (s->err == OX_E_NOT_FOUND && !c->recorded && !c->existing)
+    if (s->err == OX_E_NOT_FOUND && !c->recorded && !c->existing && !c->guard->adopting)
         return OX_FINISH(s, check_not_ours(c));
     struct generation_range range = s->err == OX_OK ? generation_range_take(&c->get.value) : (struct generation_range){0};
     if (c->file.generation == range.previous || c->file.generation == range.current)
@@ -254,6 +255,10 @@ static ox_step check_compared(struct ox_seq *s)
         ox_str_addf(c->why, "its generation cannot be compared with the metadata: %s", ox_err_text(s->err));
         return check_refuse(c, s->err);
     }
+    if (c->guard->adopting && !c->existing && c->job.mark.value == 0) {
+        ox_str_adds(c->why, "this cluster has never used it, so there is nothing to recover; check the address");
+        return check_refuse(c, OX_E_CONFLICT);
+    }
     bool ahead = c->job.state == GENERATION_AHEAD;
     c->guard->outdated |= c->job.mark.overtaken;
     c->guard->unmarked |= c->job.mark.value == 0;
@@ -295,7 +300,7 @@ static ox_step check_opened(struct ox_seq *s)
     struct check *c = check_of(s);
     if (s->err == OX_OK && !c->dir)
         return c->guard->instance ? check_run_job(c, check_goal(c)) : OX_FINISH(s, OX_OK);
-    if (s->err != OX_OK || c->file.name || c->recorded || c->existing)
+    if (s->err != OX_OK || c->file.name || c->recorded || c->existing || c->guard->adopting)
         return OX_FINISH(s, s->err);
     c->ledgers = (struct ox_ledger_list){.after = -1, .max = 1};
     ox_seq_bind(s, &c->ledgers.op, "guard.ledgers");

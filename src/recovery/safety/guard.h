@@ -23,6 +23,9 @@ struct guard {
     struct generation_findings *mismatched; // public, or NULL: gets the state of each cluster that does not match
     bool outdated;                          // read-only: a storage has shown that the metadata is not the latest
     bool unmarked;                          // read-only: a BookKeeper cluster had no generation to compare
+    // Public: a restore is adding storages that the metadata lacks. `inner` must then refuse an embedded store of another
+    // instance; any other storage must have this instance's mark.
+    bool adopting;
     bool started; // public: start-up is over, so a store without an identity is being registered
 };
 // Fills in `opener`; set the public members first.

@@ -47,7 +47,7 @@ static ox_step names_got(struct ox_seq *s)
     if (n->call.data.len > 0 && names_match_key(&n->call))
         ox_str_addf(n->out, " %.*s", (int)n->call.data.len, (const char *)n->call.data.data);
     else
-        ox_str_adds(n->out, " (unknown)");
+        ox_str_adds(n->out, " " STORAGE_NAME_UNKNOWN);
     return OX_FINISH(s, OX_OK);
 }
 

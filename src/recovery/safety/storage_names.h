@@ -8,10 +8,12 @@
 
 #include "ledger/router.h"
 
+#define STORAGE_NAME_UNKNOWN "(unknown)"
+
 // Stores the names, which are copied, unless the bucket has them. It skips other kinds of storage.
 // Errors: PLACE_CLOSED, and those of ox_side_call.
 void storage_names_store(struct ox_router *router, struct ox_op *op, uint32_t slot, const char *names);
-// Likewise appends a space and the bucket's names to `out`. A damaged object gives the name "(unknown)".
+// Likewise appends a space and the bucket's names to `out`. A damaged object gives STORAGE_NAME_UNKNOWN.
 void storage_names_read(struct ox_router *router, struct ox_op *op, uint32_t slot, struct ox_str *out);
 
 #endif

@@ -353,7 +353,7 @@ static void test_a_restore_recovers_a_bucket_that_the_backup_lacks(void **state)
     (void)state;
     struct scenario *s = site_new(false);
     struct restore_request request = {.accept_loss = true};
-    ox_kv_add(&request.buckets, "cloud", RIG_BUCKET_URI);
+    ox_kv_add(&request.added, "cloud", RIG_BUCKET_URI);
     start(s);
     crash(s);
     restore_with(s, request, false, "no object `identity`");
@@ -362,14 +362,40 @@ static void test_a_restore_recovers_a_bucket_that_the_backup_lacks(void **state)
     switch_to_bucket(s);
     move_data(s, "{\"target\":\"cloud\"}");
     go_back(s, backup);
-    restore(s, false, false, "add --register-bucket");
+    restore(s, false, false, "add --register-storage cloud=URI");
     request.dry_run = true;
     restore_with(s, request, true, "recover: ");
     request.dry_run = false;
     restore_with(s, request, true, "2 topics have gained messages");
     restore_with(s, request, true, "with 0 ledgers");
     start(s);
-    ox_kv_fini(&request.buckets);
+    ox_kv_fini(&request.added);
+    scenario_end(s);
+}
+
+static void test_a_restore_recovers_bookies_that_the_backup_lacks(void **state)
+{
+    (void)state;
+    struct scenario *s = site_new(true);
+    struct restore_request request = {.accept_loss = true};
+    ox_kv_add(&request.added, "two", RIG_URI("two"));
+    start(s);
+    crash(s);
+    restore_with(s, request, false, "this cluster has never used it");
+    start(s);
+    struct ox_meta_memory_tree *backup = back_up_under_traffic(s);
+    assert_true(scenario_ask(s, "POST", "bookie-clusters/two", "{\"metadataServiceUri\":\"" RIG_URI("two") "\"}", ""));
+    assert_true(scenario_ask(s, "POST", "bookie-clusters/switch", "{\"target\":\"two\"}", ""));
+    await_answer(s, "bookie-clusters/status", "\"DONE\"");
+    move_data(s, "{\"target\":\"two\"}");
+    go_back(s, backup);
+    restore(s, false, false, "add --register-storage two=URI");
+    request.dry_run = true;
+    restore_with(s, request, true, "recover: ");
+    request.dry_run = false;
+    restore_with(s, request, true, "2 topics have gained messages");
+    start(s);
+    ox_kv_fini(&request.added);
     scenario_end(s);
 }
 
@@ -509,6 +535,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_give_up_notices_a_bucket_that_has_just_returned),
         cmocka_unit_test(test_give_up_takes_a_refusal_for_no_loss),
         cmocka_unit_test(test_a_restore_recovers_a_bucket_that_the_backup_lacks),
+        cmocka_unit_test(test_a_restore_recovers_bookies_that_the_backup_lacks),
         cmocka_unit_test(test_a_restore_follows_ledgers_that_have_been_in_the_bucket),
         cmocka_unit_test(test_a_bucket_that_was_used_after_the_backup_is_not_just_registered),
         cmocka_unit_test(test_health_is_degraded_while_journal_objects_are_missing),
