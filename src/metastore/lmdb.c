@@ -184,7 +184,7 @@ static enum ox_err file_open(struct lmdb_file *f)
     if (err == OX_OK && !f->readonly)
         err = file_sync_dirs(f);
     if (err == OX_E_CORRUPT)
-        f->why = "data.mdb is damaged: restore the data directory from a backup";
+        f->why = "data.mdb is damaged: see docs/operate/restore.md";
     if (err == OX_E_UNSUPPORTED)
         f->why = "data.mdb has an unknown format version: a newer Oxbow wrote it, or it is damaged";
     if (err == OX_E_NO_SPACE)

@@ -190,7 +190,7 @@ static ox_step open_searched(struct ox_seq *s)
     if (o->finding.len > 0)
         ox_str_addf(be->trouble, "%s %s", be->metadata_url, o->finding.data);
     else if (s->err != OX_OK)
-        ox_str_addf(be->trouble, "cannot read %s: %s; start again", be->metadata_url, ox_err_text(s->err));
+        ox_str_addf(be->trouble, "cannot read %s: %s; %s", be->metadata_url, ox_err_text(s->err), home_advice(&be->home, s->err, "start again"));
     if (s->err == OX_E_CONFLICT && metadata_has_moved(be))
         home_explain_return(&be->home);
     if (s->err != OX_OK)
@@ -320,7 +320,7 @@ static bool open_has_evidence(void *ctx)
 static void open_free(struct ox_seq *s)
 {
     struct opening *o = opening_of(s);
-    backend_explain(o->backend, s->err, o->backend->metadata_url, NULL);
+    backend_explain(o->backend, s->err, o->backend->metadata_url, home_advice(&o->backend->home, s->err, NULL));
     ox_mover_search_fini(&o->search);
     ox_str_fini(&o->finding);
     ox_free(o);

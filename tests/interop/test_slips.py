@@ -203,6 +203,15 @@ def test_missing_part_of_the_data_directory_stops_the_start(broker, name):
     assert consume(broker.start())[0] == list(range(10))
 
 
+@pytest.mark.parametrize("part", ["file", "node"])
+def test_damaged_metadata_names_the_restore(broker, part):
+    broker.stop()
+    file, instance = broker.data / "metadata/data.mdb", (broker.data / "cluster").read_bytes().split()[0]
+    good = file.read_bytes()
+    file.write_bytes(b"x" * len(good) if part == "file" else good.replace(instance, b"x" * len(instance)))
+    assert "run oxbowd --restore-metadata" in broker.refused_start()
+
+
 def test_store_does_not_start_with_other_metadata(broker):
     publish(broker, 0, 10)
     broker.stop()

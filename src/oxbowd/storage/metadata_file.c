@@ -11,6 +11,7 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "io/loop.h"
+#include "recovery/safety/home.h"
 
 #define INITIALIZED_FILE "initialized" // an empty file in the data directory
 
@@ -25,10 +26,8 @@ bool metadata_file_missing(const char *data_dir, struct ox_str *why)
         return false;
     ox_str_addf(
         why,
-        "the metadata is missing: %s is absent or empty, but %s has been in use; put it back, or copy "
-        "only the metadata from a backup and run oxbowd --restore-metadata, which keeps the newer messages (with "
-        "a bucket, --from-bucket needs no backup; see docs/operate/restore.md), or use an empty data directory "
-        "to start empty",
+        "the metadata is missing: %s is absent or empty, but %s has been in use; put it back, or " HOME_METADATA_REMEDY
+        ", or use an empty data directory to start empty",
         file, data_dir);
     return true;
 }

@@ -328,9 +328,15 @@ static ox_step home_get(struct home *h, const char *path, ox_step_fn then)
     return ox_seq_goto(&h->seq, then, path, OX_STEP_WAIT);
 }
 
+const char *home_advice(const struct home *h, enum ox_err err, const char *otherwise)
+{
+    return err == OX_E_CORRUPT && !h->shared ? "move that directory away, " HOME_METADATA_REMEDY : otherwise;
+}
+
 static ox_step check_unreadable(struct ox_seq *s)
 {
-    ox_str_addf(home_of(s)->trouble, "cannot read %s: %s; start again", home_of(s)->url, ox_err_text(s->err));
+    struct home *h = home_of(s);
+    ox_str_addf(h->trouble, "cannot read %s: %s; %s", h->url, ox_err_text(s->err), home_advice(h, s->err, "start again"));
     return OX_FINISH(s, s->err);
 }
 

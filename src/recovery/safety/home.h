@@ -16,6 +16,10 @@
 #include "metastore/update.h"
 
 #define HOME_INSTANCE_PATH "/oxbow/instance" // the id that this cluster's ledgers carry
+// The end of every refusal that the loss of embedded metadata can cause.
+#define HOME_METADATA_REMEDY \
+    "copy only the metadata from a backup and run oxbowd --restore-metadata, which keeps the newer messages (with a " \
+    "bucket, --from-bucket needs no backup; see docs/operate/restore.md)"
 
 // What the file says. Zeroed memory belongs to no cluster.
 struct home_record {
@@ -68,6 +72,8 @@ void home_open(struct home *h, struct ox_op *op);
 const char *home_find_successor(const struct home *h);
 // Appends to `trouble` how to use the configured store again after the metadata has moved from it.
 void home_explain_return(const struct home *h);
+// What to do after this error of the metadata store: a restore if embedded metadata is damaged, or else `otherwise`.
+const char *home_advice(const struct home *h, enum ox_err err, const char *otherwise);
 // True if the file on the disk names the store in use.
 bool home_is_current(const struct home *h);
 // Checks that the metadata is the directory's cluster and, unless `restoring`, is not older than the directory knows
