@@ -156,7 +156,7 @@ def test_old_directory_can_be_deleted_in_the_end(moving):
             consumer.acknowledge(message)
         consumer.close()
     register(broker, "big", "spare")
-    assert run(broker, "verify", "default").endswith("every ledger was read whole\n")
+    assert re.fullmatch(r"checked [1-9]\d+ ledgers\nok: every ledger was read whole\n", run(broker, "verify", "default"))
     assert run(broker, "verify", "big").endswith("there is no ledger to read\n")
     assert names_of(broker) == ["big", "default", "spare"]
     assert asked(broker, "precheck", "big")["ready"] is True
@@ -172,7 +172,7 @@ def test_old_directory_can_be_deleted_in_the_end(moving):
         old = place(broker, "default")
         assert (old["dataLedgers"], old["cursorLedgers"], old["bytes"]) == (0, 0, 0), old
         assert asked(broker, "verify", "big")["bad"] == []
-        assert "every ledger matches what was moved" in run(broker, "verify", "big")
+        assert "the moved ones match their digests" in run(broker, "verify", "big")
         release(broker, "default")
         assert f"no longer uses embedded:{broker.data / 'store'}: it can be deleted" in run(broker, "unregister", "default")
         shutil.rmtree(broker.data / "store")

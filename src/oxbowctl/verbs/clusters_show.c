@@ -305,32 +305,38 @@ void ctl_show_failures(const json_t *failures)
     ctl_table_print(&t, stdout);
 }
 
+// Only a move records a digest, and the answer has the entries and bytes only of such ledgers.
+static void verify_print_checked(const json_t *verify)
+{
+    long long moved = ox_json_int(verify, "ledgers"), all = moved + ox_json_int(verify, "otherLedgers");
+    ctl_print_line("checked %lld %s", all, all == 1 ? "ledger" : "ledgers");
+    if (moved > 0) {
+        OX_CLEANUP(ox_str_fini)
+        struct ox_str size = {};
+        ctl_add_size(&size, (double)ox_json_int(verify, "bytes"));
+        ctl_print_line("  %lld also against the digest from a move (%lld entries, %s)", moved,
+                       ox_json_int(verify, "entries"), ox_str_get(&size));
+    }
+    if (ox_json_int(verify, "gone") > 0)
+        ctl_print_line("  %lld trimmed or deleted meanwhile", ox_json_int(verify, "gone"));
+}
+
 void ctl_show_verify(const json_t *verify)
 {
-    const json_t *bad = json_object_get(verify, "bad");
-    bool has_moved = ox_json_int(verify, "ledgers") > 0; // only a move records a digest
-    struct ctl_table t = {0};
-    line_text(&t, "ledgers", verify, "ledgers");
-    line_text(&t, "entries", verify, "entries");
-    line_size(&t, "bytes", verify, "bytes");
-    ctl_table_print(&t, stdout);
-    if (ox_json_int(verify, "schemaLedgers") > 0)
-        ctl_print_line("%lld of the ledgers hold schemas", ox_json_int(verify, "schemaLedgers"));
-    if (ox_json_int(verify, "otherLedgers") > 0)
-        ctl_print_line("%lld %sledgers have no recorded digest, and were only read%s",
-                       ox_json_int(verify, "otherLedgers"), has_moved ? "more " : "",
-                       has_moved ? "" : "; the numbers above count only ledgers that were moved here");
-    print_items("bad      ", bad);
-    if (has_moved && json_array_size(bad) == 0)
-        printf("every ledger matches what was moved\n");
-    else if (has_moved)
-        printf("%zu differ from what was moved, or could not be read: do not clean up; see the guide "
+    long long bad = ox_json_int(verify, "badCount");
+    bool has_moved = ox_json_int(verify, "ledgers") > 0;
+    verify_print_checked(verify);
+    print_items("bad      ", json_object_get(verify, "bad"));
+    if (bad > 0 && has_moved)
+        printf("not ok: %lld could not be read whole or did not match what was moved, so do not clean up; see the guide "
                "(docs/move/switching-storage.md)\n",
-               json_array_size(bad));
-    else if (json_array_size(bad) > 0)
-        printf("%zu could not be read whole; see the guide (docs/operate/lost-ledgers.md)\n", json_array_size(bad));
+               bad);
+    else if (bad > 0)
+        printf("not ok: %lld could not be read whole; see the guide (docs/operate/lost-ledgers.md)\n", bad);
+    else if (has_moved)
+        printf("ok: every ledger was read whole, and the moved ones match their digests\n");
     else
-        printf("%s\n", ox_json_int(verify, "otherLedgers") > 0 ? "every ledger was read whole" : "there is no ledger to read");
+        printf("ok: %s\n", ox_json_int(verify, "otherLedgers") > 0 ? "every ledger was read whole" : "there is no ledger to read");
 }
 
 void ctl_show_safe_to_release(const json_t *answer)
