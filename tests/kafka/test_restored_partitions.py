@@ -58,6 +58,6 @@ def test_the_plan_names_a_new_topic_that_former_partitions_hide(broker, tmp_path
         broker.ctl("topics", "create", topic)
         broker.ctl("produce", topic, stdin="new\n")
     plan = restore_without_loss(broker, backup)
-    assert plan.count("shadowed: ") == 1 and "shadowed: persistent://public/default/t: " in plan
+    assert plan.count("hidden: ") == 1 and "hidden: persistent://public/default/t: " in plan
     broker.ctl("topics", "delete-partitioned-topic", "t", "--force")
     assert broker.ctl("consume", "t", "--from", "earliest").stdout == "new\n"

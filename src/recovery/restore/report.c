@@ -308,28 +308,48 @@ void report_fini(struct report *r)
     json_decref(r->shown);
 }
 
-// A restore deletes no node, so a deleted partition count returns. Clients then use the partitions, and not the new topic
-// that has taken the name. True if it has printed that.
-static bool report_hidden(const struct report *r, const struct change *c)
+// The backup has the log of a first partition, and none of the topic's own name.
+static bool backup_has_partitions(const struct evidence *e, const struct holder *h)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_asprintf("%s-partition-0", h->path);
+    const struct holder *partition = CONTAINER_OR_NULL(ox_map_find_str(&e->holders, path), struct holder, by_path);
+    return !h->schema && !nodes_find(&h->stored, NULL) && partition && nodes_find(&partition->stored, NULL);
+}
+
+// Partitions that were never used have no logs, but a record may show that their count was deleted.
+static bool report_has_lost_count(const struct report *r, const struct change *c)
 {
     if (c->origin == ORIGIN_BACKUP || !c->gained)
         return false;
     OX_CLEANUP(ox_free_ptr)
     char *count = ox_asprintf("/admin/partitioned-topics/%s", holder_log(c->holder));
-    LOST_CHANGES_EACH(&r->request->changes->all_lost, lost) {
-        if (!lost_change_is_at(lost, count) || lost->verb != VERB_DELETED)
+    LOST_CHANGES_EACH(&r->request->changes->all_lost, lost)
+        if (lost_change_is_at(lost, count) && lost->verb == VERB_DELETED)
+            return true;
+    return false;
+}
+
+// The partitioned topic "t" was deleted, and created again without partitions. A restore deletes no node, so both
+// return, and clients that ask for "t" are sent to the partitions. True if it has printed such a topic.
+static bool report_hidden(const struct report *r, const struct evidence *e, const struct restore_plan *p)
+{
+    bool has_hidden = false;
+    for (size_t i = 0; i < p->change_count; i++) {
+        const struct change *c = &p->changes[i];
+        if (!backup_has_partitions(e, c->holder) && !report_has_lost_count(r, c))
             continue;
         struct ox_str line = {0};
         ox_str_adds(&line, "hidden: ");
         line_add_holder(&line, c->holder->path);
         ox_str_adds(&line,
-                    "a deleted partitioned topic of this name may return and hide its messages; before clients "
-                    "connect, run `oxbowctl topics delete-partitioned-topic` on it. That deletes the partitions' "
-                    "messages and the schema of both topics, so save the schema and upload it again");
+                    "clients may get the backup's partitioned topic of this name instead. If that one had been deleted, "
+                    "run `oxbowctl topics delete-partitioned-topic TOPIC --force` before clients connect. That deletes "
+                    "the partitions' messages and the schema of both topics, so save the schema and upload it again");
         report_say(r, &line);
-        return true;
+        has_hidden = true;
     }
-    return false;
+    return has_hidden;
 }
 
 static void report_warnings(const struct report *r, const struct restore_plan *p)
@@ -399,24 +419,6 @@ static void report_former(const struct report *r, const struct restore_plan *p)
     report_say(r, &line);
 }
 
-// The backup has the partitioned topic "t", which was then deleted and created again without partitions. Both return, and
-// clients that ask for "t" are sent to the partitions.
-static void report_shadowed(const struct report *r, const struct evidence *e, const struct holder *h)
-{
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf("%s-partition-0", h->path);
-    const struct holder *partition = CONTAINER_OR_NULL(ox_map_find_str(&e->holders, path), struct holder, by_path);
-    if (h->schema || nodes_find(&h->stored, NULL) || !partition || !nodes_find(&partition->stored, NULL))
-        return;
-    struct ox_str line = {0};
-    ox_str_adds(&line, "shadowed: ");
-    line_add_holder(&line, h->path);
-    ox_str_adds(&line,
-                "the backup has a partitioned topic of this name, which clients get instead. If that one had "
-                "been deleted, run `oxbowctl topics delete-partitioned-topic TOPIC --force` before clients connect");
-    report_say(r, &line);
-}
-
 // An entry that the plan changes or adds.
 static void report_entry(const struct report *r, const struct evidence *e, const char *id, const json_t *entry)
 {
@@ -482,9 +484,8 @@ static void report_extent(const struct report *r, const struct evidence *e, cons
     enum loss_extent extent = restore_plan_judge(p, e, further.len > 0);
     const char *text = extent_text(extent, p->lost_earlier_count > 0);
     const char *advice = e->settings == SETTINGS_OUTDATED ? " Repeat the lost changes afterwards." : "";
-    for (size_t i = 0; i < p->change_count; i++)
-        if (report_hidden(r, &p->changes[i]) && extent != EXTENT_LISTED)
-            text = "may leave messages hidden. Follow the advice above.";
+    if (report_hidden(r, e, p) && extent != EXTENT_LISTED)
+        text = "may leave messages hidden. Follow the advice above.";
     struct ox_str line = {0};
     ox_str_addf(&line, "The plan updates %zu %s, and %s%s", p->change_count,
                 p->change_count == 1 ? "topic or schema" : "topics and schemas", text,
@@ -514,8 +515,6 @@ void report_plan(const struct report *r, const struct evidence *e, const struct 
     OX_JSON_MEMBERS(p->undo_entries, id, entry)
         report_entry(r, e, id, entry);
     report_former(r, p);
-    for (size_t i = 0; i < p->change_count; i++)
-        report_shadowed(r, e, p->changes[i].holder);
     const struct ox_str *lost = &r->request->changes->lost;
     for (size_t at = 0, len; at < lost->len; at += len + 1) {
         len = strcspn(lost->data + at, "\n");
