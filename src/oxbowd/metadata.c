@@ -190,7 +190,8 @@ static ox_step open_searched(struct ox_seq *s)
     if (o->finding.len > 0)
         ox_str_addf(be->trouble, "%s %s", be->metadata_url, o->finding.data);
     else if (s->err != OX_OK)
-        ox_str_addf(be->trouble, "cannot read %s: %s; %s", be->metadata_url, ox_err_text(s->err), home_advice(&be->home, s->err, "start again"));
+        ox_str_addf(be->trouble, "cannot read %s: %s; %s", be->metadata_url, ox_err_text(s->err),
+                    home_advice(&be->home, s->err, "start again"));
     if (s->err == OX_E_CONFLICT && metadata_has_moved(be))
         home_explain_return(&be->home);
     if (s->err != OX_OK)

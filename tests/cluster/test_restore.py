@@ -167,6 +167,8 @@ def test_a_restore_adds_a_store_that_the_backup_does_not_know(broker, ending):
     back_up(broker)
     register(broker)
     switch_and_produce(broker)
+    (old,) = (broker.folder / "backup/store").glob("owner-*")
+    wait_for(lambda: ending == "stop" or not (broker.data / "store" / old.name).exists(), "a new generation")
     getattr(broker, ending)()
     put_back(broker, "metadata")
     if ending == "stop":

@@ -179,7 +179,9 @@ def test_a_restore_adds_no_store_but_its_own(broker, other, tmp_path):
     (tmp_path / "empty").mkdir()
     assert "there is no store" in refusal(tmp_path / "empty", "--register-bucket")
     assert "there is no store" in refusal(tmp_path / "typo") and not (tmp_path / "typo").exists()
-    assert "is in use" in broker.restore_metadata(f"--register-storage=two=embedded:{other.data}/store", status=1).stderr
+    assert (
+        "is in use" in broker.restore_metadata(f"--register-storage=two=embedded:{other.data}/store", status=1).stderr
+    )
     other.kill()
     assert "there is no store" in refusal(other.data)
     assert "belong to another cluster" in refusal(other.data / "store")

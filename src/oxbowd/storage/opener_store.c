@@ -13,7 +13,7 @@
 #define SEGMENT_PREFIX "seg-"
 
 // A store serves one cluster, so the first ledger that names one decides.
-enum proof_verdict { PROOF_NONE, PROOF_OURS, PROOF_FOREIGN };
+enum proof_owner { PROOF_UNKNOWN, PROOF_OURS, PROOF_FOREIGN };
 
 struct proof {
     struct ox_seq seq;
@@ -23,7 +23,7 @@ struct proof {
     char *dir, *name;
     struct ox_str *why;
     struct ox_place **ret;
-    enum proof_verdict verdict;
+    enum proof_owner owner;
     enum ox_err err; // of the reading
     struct ox_dirlist list;
     size_t listed; // the next of its items
@@ -56,8 +56,8 @@ static struct ox_op *proof_step(struct proof *p, const char *name)
 static void proof_note_ledger(struct proof *p, const struct ox_kv *custom)
 {
     const char *instance = ox_kv_find(custom, OX_INSTANCE_KEY);
-    if (instance && p->verdict == PROOF_NONE)
-        p->verdict = strcmp(instance, p->opener->instance) == 0 ? PROOF_OURS : PROOF_FOREIGN;
+    if (instance && p->owner == PROOF_UNKNOWN)
+        p->owner = strcmp(instance, p->opener->instance) == 0 ? PROOF_OURS : PROOF_FOREIGN;
 }
 
 // ---- the end
@@ -74,10 +74,10 @@ static ox_step proof_judge(struct ox_seq *s)
     ox_file_close(p->lock);
     if (p->err != OX_OK)
         return OX_FINISH(s, p->err);
-    if (p->verdict == PROOF_FOREIGN)
+    if (p->owner == PROOF_FOREIGN)
         return proof_refuse(p, OX_E_CONFLICT,
                             "its ledgers belong to another cluster; name the directory that this one has used");
-    if (p->verdict == PROOF_NONE)
+    if (p->owner == PROOF_UNKNOWN)
         return proof_refuse(p, OX_E_CONFLICT,
                             "it holds no ledger of this cluster, so there is nothing to recover; name the directory "
                             "that this cluster has used, or restore without it");
@@ -135,7 +135,7 @@ static ox_step proof_read_segment(struct ox_seq *s)
 static ox_step proof_next_segment(struct ox_seq *s)
 {
     struct proof *p = proof_of(s);
-    while (p->verdict == PROOF_NONE && p->listed < p->list.count) {
+    while (p->owner == PROOF_UNKNOWN && p->listed < p->list.count) {
         const char *name = p->list.items[p->listed++].name;
         if (!ox_starts_with(name, SEGMENT_PREFIX))
             continue;
@@ -175,7 +175,8 @@ static ox_step proof_rows_listed(struct ox_seq *s)
     ox_free(p->rows);
     if (s->err != OX_OK)
         return proof_close(p, s->err);
-    return p->verdict == PROOF_NONE && p->row_count == PROOF_PAGE ? proof_list_rows(p, last) : OX_GOTO(s, proof_next_segment);
+    return p->owner == PROOF_UNKNOWN && p->row_count == PROOF_PAGE ? proof_list_rows(p, last)
+                                                                   : OX_GOTO(s, proof_next_segment);
 }
 
 static ox_step proof_table_loaded(struct ox_seq *s)
@@ -211,8 +212,8 @@ static ox_step proof_lock(struct ox_seq *s)
     for (size_t i = 0; i < p->list.count; i++)
         has_table |= strcmp(p->list.items[i].name, "table.mdb") == 0 && p->list.items[i].size > 0;
     if (!has_table)
-        return proof_refuse(p, OX_E_NOT_FOUND,
-                            "there is no store, or it lacks its table.mdb; check the path, and that its disk is mounted");
+        return proof_refuse(
+            p, OX_E_NOT_FOUND, "there is no store, or it lacks its table.mdb; check the path, and that its disk is mounted");
     OX_CLEANUP(ox_free_ptr)
     char *path = ox_asprintf("%s/lock", p->dir);
     ox_fs_lock(p->opener->fs, proof_step(p, "opener.store.lock"), path, &p->lock);

@@ -103,8 +103,8 @@ static void line_add_storage_loss(struct ox_str *line, const struct loss *l, con
                     cluster, report_part(ox_router_place(router, l->place)));
         break;
     case LOSS_CLUSTER_MISSED:
-        ox_str_adds(line,
-                    "if a broker has run on this backup, the messages that it took can collide with the added storage's");
+        ox_str_adds(
+            line, "if a broker has run on this backup, the messages that it took can collide with the added storage's");
         break;
     case LOSS_ENDS_UNKNOWN:
         ox_str_adds(
@@ -342,10 +342,10 @@ static bool report_hidden(const struct report *r, const struct evidence *e, cons
         struct ox_str line = {0};
         ox_str_adds(&line, "hidden: ");
         line_add_holder(&line, c->holder->path);
-        ox_str_adds(&line,
-                    "clients may get the backup's partitioned topic of this name instead. If that one had been deleted, "
-                    "run `oxbowctl topics delete-partitioned-topic TOPIC --force` before clients connect. That deletes "
-                    "the partitions' messages and the schema of both topics, so save the schema and upload it again");
+        ox_str_adds(
+            &line, "clients may get the backup's partitioned topic of this name instead. If that one had been deleted, "
+                   "run `oxbowctl topics delete-partitioned-topic TOPIC --force` before clients connect. That deletes "
+                   "the partitions' messages and the schema of both topics, so save the schema and upload it again");
         report_say(r, &line);
         has_hidden = true;
     }

@@ -17,7 +17,7 @@
 
 #define HOME_INSTANCE_PATH "/oxbow/instance" // the id that this cluster's ledgers carry
 // The end of every refusal that the loss of embedded metadata can cause.
-#define HOME_METADATA_REMEDY \
+#define HOME_METADATA_REMEDY                                                                                          \
     "copy only the metadata from a backup and run oxbowd --restore-metadata, which keeps the newer messages (with a " \
     "bucket, --from-bucket needs no backup; see docs/operate/restore.md)"
 

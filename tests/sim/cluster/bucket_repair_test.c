@@ -388,6 +388,7 @@ static void test_a_restore_recovers_bookies_that_the_backup_lacks(void **state)
     assert_true(scenario_ask(s, "POST", "bookie-clusters/switch", "{\"target\":\"two\"}", ""));
     await_answer(s, "bookie-clusters/status", "\"DONE\"");
     move_data(s, "{\"target\":\"two\"}");
+    rig_run(s->rig, 3 * OX_SEC); // until the bucket has the new storage's name
     go_back(s, backup);
     restore(s, false, false, "add --register-storage two=URI");
     request.dry_run = true;
