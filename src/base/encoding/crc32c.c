@@ -1,10 +1,11 @@
-// crc32c.c - CRC-32C: 256 bytes a step with AVX-512, three lanes of the SSE4.2 instruction, or a table; CRC-32 from zlib.
+// crc32c.c - CRC-32C: carry-less products, three lanes of the SSE4.2 instruction, both, or a table; CRC-32 from zlib.
 #include "base/encoding/crc32c.h"
 
 #include <stdbool.h>
 #include <zlib.h>
 
 #include "base/bytes.h"
+#include "base/mem.h"
 
 static const uint32_t crc32c_table[256] = {
     0x00000000u, 0xf26b8303u, 0xe13b70f7u, 0x1350f3f4u, 0xc79a971fu, 0x35f1141cu, 0x26a1e7e8u, 0xd4ca64ebu, 0x8ad958cfu,
@@ -154,9 +155,64 @@ __attribute__((target("sse4.2"))) static uint32_t crc32c_rest(uint64_t crc, cons
     return (uint32_t)crc;
 }
 
+// A block has three lanes, and then a part for carry-less products, which run on another unit of the processor at the
+// same time. crc32c_wide explains their constants.
+#define CRC32C_MIXED_TARGET __attribute__((target("avx,pclmul,sse4.2")))
+#define CRC32C_PRODUCTS_LOG2 10U
+#define CRC32C_MIXED_BYTES (3U * CRC32C_LANE + (1U << CRC32C_PRODUCTS_LOG2))
+
+CRC32C_MIXED_TARGET static inline __m128i mixed_over(__m128i x, uint64_t first, uint64_t second)
+{
+    __m128i factors = _mm_set_epi64x((long long)second, (long long)first);
+    return _mm_xor_si128(_mm_clmulepi64_si128(x, factors, 0x00), _mm_clmulepi64_si128(x, factors, 0x11));
+}
+
+CRC32C_MIXED_TARGET static inline __m128i mixed_step(__m128i x, const uint8_t *p)
+{
+    return _mm_xor_si128(mixed_over(x, 0x1c19243b00000000U, 0x75bba45b00000000U), _mm_loadu_si128((const void *)p));
+}
+
+CRC32C_MIXED_TARGET static inline uint64_t mixed_lane_step(uint64_t crc, const uint8_t *p)
+{
+    return _mm_crc32_u64(_mm_crc32_u64(crc, ox_get_le64(p)), ox_get_le64(p + 8));
+}
+
+// `ahead` is a block to prefetch.
+CRC32C_MIXED_TARGET static uint64_t crc32c_mixed(uint64_t crc, const uint8_t *p, const uint8_t *ahead)
+{
+    const uint8_t *q = p + 3 * CRC32C_LANE;
+    uint64_t b = 0, c = 0;
+    __m128i w = _mm_setzero_si128(), x = w, y = w, z = w;
+    for (size_t i = 0; i < CRC32C_LANE; i += 16, q += 64, ahead += CRC32C_MIXED_BYTES / (CRC32C_LANE / 16)) {
+        __builtin_prefetch(ahead);
+        __builtin_prefetch(ahead + 64);
+        crc = mixed_lane_step(crc, p + i);
+        b = mixed_lane_step(b, p + CRC32C_LANE + i);
+        c = mixed_lane_step(c, p + 2 * CRC32C_LANE + i);
+        w = mixed_step(w, q);
+        x = mixed_step(x, q + 16);
+        y = mixed_step(y, q + 32);
+        z = mixed_step(z, q + 48);
+    }
+    z = _mm_xor_si128(z, mixed_over(w, 0xa46ef4aa00000000U, 0x6051243f00000000U));
+    z = _mm_xor_si128(z, mixed_over(x, 0x33ccbbbc00000000U, 0xa2158b3400000000U));
+    z = _mm_xor_si128(z, mixed_over(y, 0x3743f7bd00000000U, 0x3171d43000000000U));
+    uint64_t products = _mm_crc32_u64(_mm_crc32_u64(0, (uint64_t)_mm_cvtsi128_si64(z)), (uint64_t)_mm_extract_epi64(z, 1));
+    crc = crc32c_over(crc, CRC32C_OVER_2_LANES) ^ crc32c_over(b, CRC32C_OVER_1_LANE) ^ c;
+    return crc32c_over(crc, crc32c_over_power[CRC32C_PRODUCTS_LOG2]) ^ products;
+}
+
+// Before AVX2, the products are too slow. From AMD's Zen 3 on, which has the wide ones, the lanes alone are as fast.
+static bool crc32c_prefers_mixed(void)
+{
+    return __builtin_cpu_supports("avx2") && !__builtin_cpu_supports("vpclmulqdq");
+}
+
 __attribute__((target("sse4.2,pclmul"))) static uint32_t crc32c_fast(uint32_t start, const uint8_t *p, size_t len)
 {
     uint64_t crc = start;
+    for (; len >= CRC32C_MIXED_BYTES && crc32c_prefers_mixed(); p += CRC32C_MIXED_BYTES, len -= CRC32C_MIXED_BYTES)
+        crc = crc32c_mixed(crc, p, p + OX_MIN(len - CRC32C_MIXED_BYTES, (size_t)CRC32C_MIXED_BYTES));
     for (; len >= 3 * CRC32C_LANE; p += 3 * CRC32C_LANE, len -= 3 * CRC32C_LANE) {
         // The processor does not see three lanes as one stream, so it would wait for bytes that are not in its caches.
         for (size_t at = 6 * CRC32C_LANE; at < 9 * CRC32C_LANE && at < len; at += 64)

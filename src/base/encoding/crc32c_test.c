@@ -52,7 +52,7 @@ static void test_crc32c_fast_and_portable_agree_at_every_split(void **state)
 static void test_crc32c_agrees_at_every_length(void **state)
 {
     (void)state;
-    enum { LEN = 1400 };
+    enum { LEN = 3700 };
     struct ox_random random;
     ox_random_seed(&random, 3);
     uint8_t *bytes = malloc(LEN);
