@@ -87,6 +87,24 @@ static void test_one_pass_and_two_give_the_same_result(void **state)
     }
 }
 
+// A single struct is written in the general way.
+static void test_structs_of_numbers_are_the_same_in_an_array_as_alone(void **)
+{
+    struct oxk_member_record_partition items[3];
+    for (size_t i = 0; i < sizeof items; i++)
+        ((uint8_t *)items)[i] = (uint8_t)(i + 1);
+    OX_CLEANUP(ox_buf_unref)
+    struct ox_buf all = {};
+    assert_int_equal(ox_kafka_encode(&oxk_member_record_set_type, 0, &(struct oxk_member_record_set){items, 3}, &all), OX_OK);
+    for (size_t i = 0; i < OX_COUNT(items); i++) {
+        OX_CLEANUP(ox_buf_unref)
+        struct ox_buf one = {};
+        assert_int_equal(ox_kafka_encode(&oxk_member_record_partition_type, 0, &items[i], &one), OX_OK);
+        assert_int_equal(all.len, 2 + OX_COUNT(items) * one.len);
+        assert_memory_equal(all.data + 1 + i * one.len, one.data, one.len);
+    }
+}
+
 static void test_unknown_tags_are_skipped_and_known_ones_stay_within_their_size(void **state)
 {
     (void)state;
@@ -137,6 +155,7 @@ int main(void)
         cmocka_unit_test(test_records_are_not_copied),
         cmocka_unit_test(test_counts_are_checked_before_memory_is_taken),
         cmocka_unit_test(test_one_pass_and_two_give_the_same_result),
+        cmocka_unit_test(test_structs_of_numbers_are_the_same_in_an_array_as_alone),
         cmocka_unit_test(test_unknown_tags_are_skipped_and_known_ones_stay_within_their_size),
         cmocka_unit_test(test_a_request_that_cannot_be_expressed_is_refused),
         cmocka_unit_test(test_duplicates_compare_all_map_keys),

@@ -77,11 +77,8 @@ static inline void writer_put(struct writer *w, const void *data, size_t len)
 }
 
 // The host is little-endian, as base/bytes.h assumes.
-static inline void writer_number(struct writer *w, const uint8_t *number, size_t size)
+static inline void number_put(uint8_t *out, const uint8_t *number, size_t size)
 {
-    uint8_t *out = writer_take(w, size);
-    if (!out)
-        return;
     if (size == 4)
         ox_put_be32(out, ox_get_le32(number));
     else if (size == 8)
@@ -90,6 +87,13 @@ static inline void writer_number(struct writer *w, const uint8_t *number, size_t
         ox_put_be16(out, (uint16_t)(number[0] | number[1] << 8));
     else
         *out = *number;
+}
+
+static inline void writer_number(struct writer *w, const uint8_t *number, size_t size)
+{
+    uint8_t *out = writer_take(w, size);
+    if (out)
+        number_put(out, number, size);
 }
 
 static inline void writer_varint(struct writer *w, uint64_t value)
@@ -187,6 +191,46 @@ static void writer_value(struct writer *w, const struct ox_kafka_field *field, c
     }
 }
 
+// The encoded size of a struct that has only numbers and UUIDs, all of them untagged in this version; otherwise 0.
+static size_t struct_fixed_bytes(const struct ox_kafka_type *type, int version)
+{
+    size_t bytes = ox_kafka_versions_have(type->flexible, version); // for the count of tags
+    for (const struct ox_kafka_field *field = type->fields; field < type->fields + type->n_fields; field++) {
+        bool is_fixed = field->kind == OX_KAFKA_KIND_NUMBER || field->kind == OX_KAFKA_KIND_UUID;
+        if (!is_fixed || field->shape != OX_KAFKA_SHAPE_VALUE || !ox_kafka_field_untagged(field, version))
+            return 0;
+        bytes += field->size;
+    }
+    return bytes;
+}
+
+// Writes one field of all such structs at a time. Measuring them takes no loop.
+static void writer_fixed_structs(struct writer *w, const struct ox_kafka_type *type, struct ox_kafka_array array, size_t bytes)
+{
+    uint8_t *out = writer_take(w, array.count * bytes);
+    if (!out)
+        return;
+    memset(out, 0, array.count * bytes); // no struct has tags
+    for (const struct ox_kafka_field *field = type->fields; field < type->fields + type->n_fields; out += field++->size) {
+        const uint8_t *from = array.items + field->offset;
+        for (size_t i = 0; i < array.count; i++, from += type->size) {
+            if (field->kind == OX_KAFKA_KIND_UUID)
+                memcpy(out + i * bytes, from, sizeof(struct ox_kafka_uuid));
+            else
+                number_put(out + i * bytes, from, field->size);
+        }
+    }
+}
+
+static void writer_items(struct writer *w, const struct ox_kafka_field *field, struct ox_kafka_array array)
+{
+    size_t bytes = field->type && array.count > 1 ? struct_fixed_bytes(field->type, w->version) : 0;
+    if (bytes)
+        writer_fixed_structs(w, field->type, array, bytes);
+    for (size_t i = 0; !bytes && i < array.count; i++)
+        writer_value(w, field, array.items + i * field->size, false);
+}
+
 static void writer_field(struct writer *w, const struct ox_kafka_field *field, const uint8_t *parent)
 {
     const void *value = parent + field->offset;
@@ -197,8 +241,7 @@ static void writer_field(struct writer *w, const struct ox_kafka_field *field, c
         const struct ox_kafka_array *array = value;
         OX_ASSERT(array->items || array->count == 0);
         writer_length(w, field, 4, array->count, nullable && !array->items);
-        for (size_t i = 0; i < array->count; i++)
-            writer_value(w, field, array->items + i * field->size, false);
+        writer_items(w, field, *array);
     } else {
         const void *target = *(const void *const *)value;
         if (nullable)
