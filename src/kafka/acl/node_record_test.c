@@ -56,6 +56,25 @@ static void assert_encodes_as(const struct oxk_access_record *message, struct ox
     assert_true(ox_buf_equal(plain, bytes));
 }
 
+static bool acl_equal(const struct oxk_access_record_acl *a, const struct oxk_access_record_acl *b)
+{
+    return strcmp(a->principal, b->principal) == 0 && strcmp(a->host, b->host) == 0 && a->operation == b->operation;
+}
+
+static void assert_only_reported_items_changed(const struct oxk_access_record *before, const struct ox_node_record *next)
+{
+    const struct oxk_access_record *after = next->message;
+    struct ox_node_span changed = ox_node_record_changed(TYPE, next, after->acls);
+    for (size_t i = 0, old = 0; i < after->n_acls; i++) {
+        if (changed.first <= i && i < changed.end)
+            continue;
+        while (old < before->n_acls && !acl_equal(&before->acls[old], &after->acls[i]))
+            old++;
+        assert_true(old < before->n_acls);
+        assert_true(i == 0 || (old > 0 && acl_equal(&before->acls[old - 1], &after->acls[i - 1])));
+    }
+}
+
 // Returns how many items were decoded.
 static size_t node_commit(struct node *n)
 {
@@ -65,6 +84,7 @@ static size_t node_commit(struct node *n)
     assert_int_equal(ox_node_record_encode(TYPE, &n->record, &n->draft, &bytes), OX_OK);
     assert_encodes_as(&n->draft, bytes);
     assert_int_equal(ox_node_record_decode(TYPE, &n->record, bytes, &next), OX_OK);
+    assert_only_reported_items_changed(n->record.message ? n->record.message : TYPE->defaults, &next);
     ox_node_record_fini(&n->record);
     ox_arena_fini(&n->arena);
     n->record = next;
@@ -95,6 +115,26 @@ static void test_a_change_decodes_only_its_own_items(void **)
         n.draft.acls[3].operation++;
         n.draft.acls[count / 2].host = "10.0.0.1";
         assert_int_equal(node_commit(&n), 2);
+        ox_node_record_fini(&n.record);
+    }
+}
+
+static void test_a_change_copies_runs_and_leaves_little_to_validate(void **)
+{
+    for (size_t count = 100; count <= 10000; count *= 100) {
+        struct node n = {};
+        node_fill(&n, count);
+        node_begin(&n);
+        node_insert(&n, count / 2);
+        node_commit(&n);
+        const struct oxk_access_record *message = n.record.message;
+        struct ox_node_span changed = ox_node_record_changed(TYPE, &n.record, message->acls);
+        assert_int_equal(n.record.steps, 3);
+        assert_int_equal(changed.end - changed.first, 2);
+        node_begin(&n);
+        node_commit(&n);
+        assert_ptr_equal(n.record.message, message);
+        assert_int_equal(ox_node_record_changed(TYPE, &n.record, message->acls).end, 0);
         ox_node_record_fini(&n.record);
     }
 }
@@ -176,6 +216,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_change_decodes_only_its_own_items),
+        cmocka_unit_test(test_a_change_copies_runs_and_leaves_little_to_validate),
         cmocka_unit_test(test_any_changes_give_the_bytes_of_the_plain_codec),
         cmocka_unit_test(test_replaced_items_do_not_pile_up),
         cmocka_unit_test(test_damage_is_judged_as_by_the_plain_codec),

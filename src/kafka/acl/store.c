@@ -123,15 +123,19 @@ static bool credential_is_valid(const struct oxk_access_record_credential *c)
     return ox_sasl_is_scram(c->mechanism) && c->stored_key.len == size && c->server_key.len == size;
 }
 
-static bool record_is_valid(const struct oxk_access_record *record)
+static bool record_is_valid(const struct ox_node_record *node)
 {
-    for (size_t i = 0; i < record->n_acls; i++)
+    const struct oxk_access_record *record = node->message;
+    struct ox_node_span changed = ox_node_record_changed(&oxk_access_record_type, node, record->acls);
+    for (size_t i = changed.first; i < changed.end; i++)
         if (ox_acl_check(&record->acls[i]))
             return false;
-    for (size_t i = 0; i < record->n_credentials; i++)
+    changed = ox_node_record_changed(&oxk_access_record_type, node, record->credentials);
+    for (size_t i = changed.first; i < changed.end; i++)
         if (!credential_is_valid(&record->credentials[i]))
             return false;
-    for (size_t i = 0; i < record->n_principals; i++) {
+    changed = ox_node_record_changed(&oxk_access_record_type, node, record->principals);
+    for (size_t i = changed.first; i < changed.end; i++) {
         const struct oxk_access_record_principal *p = &record->principals[i];
         if (!*p->name || strcmp(i ? p[-1].user : "", p->user) >= 0)
             return false;
@@ -142,7 +146,7 @@ static bool record_is_valid(const struct oxk_access_record *record)
 // `out` is zeroed memory, and stays so if the bytes are damaged.
 static bool node_decode(const struct ox_access_node *node, struct ox_buf bytes, struct ox_node_record *out)
 {
-    if (ox_node_record_decode(&oxk_access_record_type, &node->stored, bytes, out) == OX_OK && !record_is_valid(out->message))
+    if (ox_node_record_decode(&oxk_access_record_type, &node->stored, bytes, out) == OX_OK && !record_is_valid(out))
         ox_node_record_fini(out);
     return out->message;
 }

@@ -124,8 +124,13 @@ static int8_t record_version(const struct oxk_quota_record *record)
 static void merge_keep(struct oxk_quota_record *out, const struct oxk_quota_record *stored, size_t first, size_t end,
                        const char *origin)
 {
+    if (!*origin && first < end) {
+        memcpy(out->quotas + out->n_quotas, stored->quotas + first, (end - first) * sizeof *out->quotas);
+        out->n_quotas += end - first;
+        return;
+    }
     for (size_t i = first; i < end; i++)
-        if (!*origin || strcmp(stored->quotas[i].origin, origin) != 0)
+        if (strcmp(stored->quotas[i].origin, origin) != 0)
             out->quotas[out->n_quotas++] = stored->quotas[i];
 }
 
@@ -151,9 +156,11 @@ struct oxk_quota_record ox_quotas_merge(struct ox_arena *arena, const struct oxk
     return out;
 }
 
-static bool record_is_valid(const struct oxk_quota_record *record)
+static bool record_is_valid(const struct ox_node_record *node)
 {
-    for (size_t i = 0; i < record->n_quotas; i++) {
+    const struct oxk_quota_record *record = node->message;
+    struct ox_node_span changed = ox_node_record_changed(&oxk_quota_record_type, node, record->quotas);
+    for (size_t i = changed.first; i < changed.end; i++) {
         const struct oxk_quota_record_quota *q = &record->quotas[i];
         if ((!q->user && !q->client_id) || q->key < 0 || q->key >= OX_QUOTA_KEYS ||
             ox_quota_check_rate((enum ox_quota_key)q->key, q->rate) || (i > 0 && ox_quota_compare(q - 1, q) >= 0))
@@ -168,7 +175,7 @@ enum ox_err ox_quotas_decode(const struct ox_node_record *previous, struct ox_bu
     enum ox_err err = ox_node_record_decode(&oxk_quota_record_type, previous, bytes, &node);
     if (err)
         return err;
-    if (!record_is_valid(node.message)) {
+    if (!record_is_valid(&node)) {
         ox_node_record_fini(&node);
         return OX_E_CORRUPT;
     }

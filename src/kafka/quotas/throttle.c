@@ -122,8 +122,9 @@ void quotas_set_record(struct ox_kafka_quotas *all, struct oxk_quota_record reco
 {
     struct quota_use **uses = ox_calloc(record.n_quotas, sizeof(struct quota_use *));
     for (size_t i = 0; i < all->record.n_quotas; i++) {
-        const struct oxk_quota_record_quota *old = &all->record.quotas[i];
-        const struct oxk_quota_record_quota *new = all->uses[i] ? ox_quotas_find(&record, old) : NULL;
+        if (!all->uses[i])
+            continue;
+        const struct oxk_quota_record_quota *old = &all->record.quotas[i], *new = ox_quotas_find(&record, old);
         if (!new) {
             use_free(all->uses[i]);
             continue;
