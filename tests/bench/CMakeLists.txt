@@ -13,5 +13,7 @@ add_executable(oxbow-bench-production production.c)
 target_link_libraries(oxbow-bench-production PRIVATE ox_client_kafka ox_wire_records ox_io_posix ox_strict)
 add_executable(oxbow-bench-key-shared key_shared.c)
 target_link_libraries(oxbow-bench-key-shared PRIVATE ox_client_options ox_io_posix ox_strict)
+add_executable(oxbow-bench-backlog backlog.c)
+target_link_libraries(oxbow-bench-backlog PRIVATE ox_io ox_base ox_strict)
 
 ox_pytest(NAME bench.tools PATH ${CMAKE_CURRENT_SOURCE_DIR} TIMEOUT 60 OPTIONS -q)
