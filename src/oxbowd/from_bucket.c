@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "bucket/retry.h"
 #include "bucket/scheme.h"
+#include "ledger/bookkeeper/bookkeeper.h"
 #include "metastore/settle.h"
 #include "metastore/url/metadata_url.h"
 #include "move/metadata/record.h"
@@ -213,6 +214,19 @@ static const char *filler_find_foreign_storage(const struct filler *f)
     return NULL;
 }
 
+// The name of an added store or BookKeeper cluster that the original may still use, or NULL. A copy has the original's
+// instance id, so its ledgers prove nothing. A bucket has heartbeats.
+static const char *filler_find_foreign_addition(const struct filler *f)
+{
+    bool is_beside_original = f->fetch.may_be_copy || (f->fetch.original && !f->request->replaces_original);
+    for (size_t i = 0; is_beside_original && i < f->request->added.count; i++) {
+        const char *uri = f->request->added.pairs[i].value, *dir = owner_dir(uri);
+        if (dir ? directory_is_foreign_store(dir, f->backend->data_path) : ox_bk_uri_matches(uri))
+            return f->request->added.pairs[i].key;
+    }
+    return NULL;
+}
+
 static ox_step filler_judge(struct ox_seq *s)
 {
     struct filler *f = filler_of(s);
@@ -238,6 +252,13 @@ static ox_step filler_judge(struct ox_seq *s)
                              "storage %s from the original cluster. If that is gone for good, add --replace-original. "
                              "To run a copy beside it, put the copy under another bucket name or prefix",
                              f->uri, foreign);
+    const char *addition = filler_find_foreign_addition(f);
+    if (addition)
+        return filler_refuse(
+            f,
+            "%s may be a copy, and --register-storage would take the storage %s from the original "
+            "cluster. If that is gone for good, add --replace-original; otherwise leave the storage out",
+            f->uri, addition);
     if (f->fetch.original)
         filler_add_address(f);
     for (size_t i = 0; f->fetch.original && i < f->fetch.registered.count; i++)

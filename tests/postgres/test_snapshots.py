@@ -231,3 +231,24 @@ def test_a_copy_refuses_the_originals_bucket_unless_it_replaces_it(brokers, post
         assert_has(broker.start(), 1)
         assert ("oxbowPaused" in broker.must("GET", "clusters/west").json()) == (not flags)
     assert objects(bucket) == before
+
+
+@pytest.mark.soak
+def test_a_copy_adds_no_store_of_the_original(brokers, postgres, schema, bucket, tmp_path):
+    (broker,) = brokers.start(1)
+    add(broker, 0)
+    snapshot, two = take(broker), tmp_path / "two"
+    storage(broker, "register", "two", "--uri", f"embedded:{two}")
+    storage(broker, "switch", "two", "--wait")
+    add(broker, 1)
+    lose_machines(broker)
+    drop(postgres, schema)
+    copy, before = bucket.store.new_bucket(), sorted(two.iterdir())
+    for key, data in objects(bucket).items():
+        copy.put(key, data)
+    broker.settings += (f"storageUrl={copy.uri()}",)
+    flags = "--snapshot", str(snapshot), "--accept-loss", f"--register-storage=two=embedded:{two}"
+    assert "from the original cluster" in restore(broker, *flags, status=1)
+    assert sorted(two.iterdir()) == before
+    restore(broker, *flags, "--replace-original")
+    assert_has(broker.start(), 2)
