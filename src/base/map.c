@@ -18,7 +18,7 @@
 #define HASH_INITIAL_NUM_BUCKETS 4U
 #define HASH_INITIAL_NUM_BUCKETS_LOG2 2U
 
-#define SPREAD_BUCKETS_MAX 16384U
+#define STAGGERED_BUCKETS_MIN 64U
 
 static inline int map_differ(const void *a, const void *b, size_t len)
 {
@@ -50,11 +50,16 @@ static inline unsigned map_hash(const void *key, size_t len)
     return (unsigned)(len ? map_mix(map_mix(hash) ^ rest) : hash);
 }
 
-// uthash grows a table only when a chain has ten nodes, and each node on a look-up's way is a cache miss. Large tables
-// keep that rule, because their growth holds up the loop.
+// uthash grows a table only when a chain has ten nodes, and each node on a look-up's way is a cache miss. Growth moves all
+// nodes in one step, and many tables can get the same keys, as the partitions of a topic get its producers. So each
+// table has its own limit of one to two nodes a bucket, which follows from its address. No caller can observe that.
 static void map_spread(UT_hash_table *table)
 {
-    if (table->num_items > table->num_buckets && table->num_buckets < SPREAD_BUCKETS_MAX)
+    unsigned buckets = table->num_buckets;
+    table->noexpand = 1;
+    if (table->num_items <= buckets)
+        return;
+    if (buckets < STAGGERED_BUCKETS_MIN || table->num_items - buckets > (map_mix((uintptr_t)table) & (buckets - 1)))
         HASH_EXPAND_BUCKETS(hh, table, 0);
 }
 

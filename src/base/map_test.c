@@ -91,11 +91,40 @@ static void test_typed_walks_allow_removal_and_break(void **state)
     assert_true(ox_map_count(&map) == 0 && ox_list_empty(&list));
 }
 
+// The most nodes that growth moves while each of many maps gets one further key.
+static size_t most_moved(size_t keys)
+{
+    struct ox_map maps[64] = {};
+    unsigned buckets[OX_COUNT(maps)] = {};
+    struct ox_map_node *nodes = ox_calloc(keys * OX_COUNT(maps), sizeof *nodes), *node = nodes;
+    size_t most = 0;
+    for (size_t key = 0; key < keys; key++) {
+        size_t moved = 0;
+        for (size_t i = 0; i < OX_COUNT(maps); i++, node++) {
+            ox_map_put_u64(&maps[i], node, key);
+            moved += node->hh.tbl->num_buckets != buckets[i] ? key : 0;
+            buckets[i] = node->hh.tbl->num_buckets;
+        }
+        most = OX_MAX(most, moved);
+    }
+    for (size_t i = 0; i < keys * OX_COUNT(maps); i++)
+        ox_map_remove(&maps[i % OX_COUNT(maps)], &nodes[i]);
+    ox_free(nodes);
+    return most;
+}
+
+static void test_maps_with_the_same_keys_do_not_grow_together(void **)
+{
+    assert_in_range(most_moved(500), 1, 16 * 500);
+    assert_in_range(most_moved(5000), 1, 16 * 5000);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_map_finds_strings_numbers_and_bytes),
         cmocka_unit_test(test_map_iterates_in_insertion_order_while_removing),
+        cmocka_unit_test(test_maps_with_the_same_keys_do_not_grow_together),
         cmocka_unit_test(test_typed_walks_allow_removal_and_break),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
