@@ -94,6 +94,7 @@ void ox_shard_init(struct ox_shard *sh)
     sh->entry_format = sh->extension ? sh->extension->format : &ox_entry_format_opaque;
     sh->scope_source = &topic_logs_source;
     sh->subscription.dispatcher_new = ox_dispatcher_new;
+    ox_gate_init(&sh->subscription.reads, sh->loop, OX_DISPATCH_WORK_MAX);
     ox_list_init(&sh->listeners);
     ox_list_init(&sh->scans);
     ox_list_init(&sh->undelete_listeners);
@@ -353,6 +354,7 @@ void ox_shard_fini(struct ox_shard *sh)
     ox_http_pool_free(sh->owners.pool);
     shard_stats_fini(sh);
     usage_table_fini(sh);
+    ox_gate_fini(&sh->subscription.reads);
     ox_ingress_fini(&sh->ingress);
     ox_turn_end_cancel(sh->loop, &sh->turn_over);
 }

@@ -12,7 +12,7 @@
 #include "broker/model/limiter.h"
 #include "broker/model/rate.h"
 #include "broker/model/sub_type.h"
-#include "io/loop.h"
+#include "io/gate.h"
 
 struct ox_subscription;
 
@@ -45,9 +45,12 @@ struct topic_subscription_part {
     const struct ox_subscription_sync *sync;   // public: NULL unless its subscriptions can be replicated
 };
 
+#define OX_DISPATCH_WORK_MAX 10000U // entries that all dispatchers begin to read between two polls
+
 struct shard_subscription_part {
     struct ox_dispatcher *(*dispatcher_new)(struct ox_subscription *s, enum ox_sub_type type);
-    uint64_t held_bytes; // entries that were read for consumers that cannot take them yet
+    uint64_t held_bytes;  // entries that were read for consumers that cannot take them yet
+    struct ox_gate reads; // of backlogs
 };
 
 // ---- producer/

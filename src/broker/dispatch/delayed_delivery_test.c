@@ -423,8 +423,8 @@ static uint64_t longest_scan(uint64_t count)
 static void test_delayed_are_indexed_in_slices(void **state)
 {
     (void)state;
-    assert_in_range(longest_scan(6000), 1, 5000);
-    assert_in_range(longest_scan(12000), 1, 5000);
+    assert_in_range(longest_scan(13000), 1, OX_DISPATCH_WORK_MAX + 2000);
+    assert_in_range(longest_scan(24000), 1, OX_DISPATCH_WORK_MAX + 2000);
 }
 
 static void test_delayed_beyond_the_index_hold_up_nobody(void **state)

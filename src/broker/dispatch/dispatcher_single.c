@@ -225,7 +225,10 @@ static void single_read(struct single *d)
     const struct ox_broker_config *c = &single_shard(d)->config;
     double room = dispatch_room(single_sub(d), (double)d->active->permits) / d->mean_messages;
     double most = OX_MIN(room, (double)c->dispatch_entries_max);
-    d->pump.read = (struct ox_cursor_read){.entries_max = (uint32_t)OX_MAX(most, 1.0), .bytes_max = c->dispatch_bytes_max};
+    uint32_t entries = (uint32_t)OX_MAX(most, 1.0);
+    if (!pump_may_read_on(&d->pump, entries))
+        return;
+    d->pump.read = (struct ox_cursor_read){.entries_max = entries, .bytes_max = c->dispatch_bytes_max};
     d->pump.read.view = d->active->read_compacted ? ox_compaction_view(d->active->topic) : NULL;
     struct ox_subscription *s = single_sub(d);
     s->hidden_upto = ox_subscription_hidden_upto(s);

@@ -2,11 +2,11 @@
 #include "broker/dispatch/pump.h"
 
 #include "broker/subscription/limits.h"
-#include "io/gate.h"
 
 // Waiting times after reads that failed one after another.
 #define RETRY_NS_MIN OX_SEC
 #define RETRY_NS_MAX (60 * OX_SEC)
+#define READ_WORK 2U // of a read, besides one unit for each entry
 
 static bool pump_is_idle(const struct pump *p)
 {
@@ -43,10 +43,24 @@ bool pump_throttled(struct pump *p)
     return wait_ns > 0;
 }
 
-void pump_yield(struct pump *p)
+// A read from the cache never waits, so only the gate ends a run of them. It is paid in advance, because all who wait
+// would otherwise be admitted before the first read has ended.
+bool pump_may_read(struct pump *p, uint32_t entries)
 {
-    if (!pump_paused(p))
-        ox_timer_start(&p->retry, OX_AFTER_POLL_NS);
+    struct ox_gate *gate = &p->sub->topic->shard->subscription.reads;
+    if (!ox_gate_enter(gate, &p->turn))
+        return false;
+    ox_gate_spend(gate, READ_WORK + entries);
+    return true;
+}
+
+bool pump_may_read_on(struct pump *p, uint32_t entries_max)
+{
+    struct ox_pos next = p->sub->cursor->read, last = p->sub->topic->ml->last;
+    if (ox_pos_cmp(next, last) > 0)
+        return true;
+    int64_t there = next.ledger == last.ledger ? last.entry - next.entry + 1 : entries_max;
+    return pump_may_read(p, (uint32_t)OX_MIN(there, (int64_t)entries_max));
 }
 
 void pump_read_failed(struct pump *p, enum ox_err err)
@@ -83,6 +97,7 @@ void pump_stop(struct pump *p, struct ox_op *op)
     OX_ASSERT(!p->stopping);
     ox_op_begin(op);
     p->stopping = op;
+    ox_ticket_cancel(&p->turn);
     ox_op_cancel(&p->read.op);
     pump_check_stopped(p);
 }
@@ -97,6 +112,11 @@ static void pump_retry(struct ox_timer *timer)
     pump_run(CONTAINER_OF(timer, struct pump, retry));
 }
 
+static void pump_admitted(struct ox_ticket *ticket)
+{
+    pump_run(CONTAINER_OF(ticket, struct pump, turn));
+}
+
 static void pump_converted(struct converter *converter)
 {
     pump_kick(CONTAINER_OF(converter, struct pump, converter));
@@ -107,6 +127,7 @@ void pump_init(struct pump *p, struct ox_subscription *s, void (*go)(struct pump
     p->sub = s;
     p->go = go;
     p->converter.resume = pump_converted;
+    p->turn.admitted = pump_admitted;
     ox_op_init(&p->kick, s->topic->shard->loop, pump_kicked, "dispatch.kick");
     ox_timer_init(&p->retry, s->topic->shard->loop, pump_retry);
 }
@@ -115,5 +136,6 @@ void pump_fini(struct pump *p)
 {
     OX_ASSERT(pump_is_idle(p));
     pump_unpause(p);
+    ox_ticket_cancel(&p->turn);
     converter_reset(&p->converter);
 }

@@ -57,7 +57,6 @@ struct shared {
     struct shared_mixed mixed;
     struct ox_delayed delayed;        // what is not due
     bool skipping;                    // nothing in the last read was due
-    uint32_t passed;                  // entries that were read for their delivery time only, since the last pause
     struct ox_timer due;              // when the first of them is
     uint64_t due_ms;                  // what it waits for, UINT64_MAX: nothing
 };

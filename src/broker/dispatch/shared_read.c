@@ -10,8 +10,7 @@ struct shared_again {
     bool reload; // for the delayed index, not for delivery
 };
 
-#define PASSED_MAX 4000u // entries that are read for their delivery time only, between two polls: about a millisecond
-#define AGAIN_GAP_MAX 16   // entries between two wanted ones that are read along
+#define AGAIN_GAP_MAX 16 // entries between two wanted ones that are read along
 
 static struct ox_loop *shared_loop(const struct shared *d)
 {
@@ -30,16 +29,6 @@ static uint32_t shared_room(const struct shared *d)
     }
     double entries = OX_MIN(dispatch_room(shared_sub(d), messages) / d->mean_messages, (double)most);
     return entries < 1 ? 1 : (uint32_t)entries;
-}
-
-// Such reads use no permits, and from the cache they never wait, so nothing else would end a run of them.
-static void shared_count_passed(struct shared *d, size_t count)
-{
-    d->passed += (uint32_t)count;
-    if (d->passed < PASSED_MAX)
-        return;
-    d->passed = 0;
-    pump_yield(&d->pump);
 }
 
 // ---- what must come again
@@ -67,7 +56,6 @@ static void again_done(struct ox_op *op)
     d->pump.rereading = false;
     if (again->reload && (op->err == OX_OK || op->err == OX_E_NO_ENTRY)) {
         shared_delay_reload(d, &again->read);
-        shared_count_passed(d, again->read.count);
     } else if (op->err) {
         pump_read_failed(&d->pump, op->err);
     } else {
@@ -132,6 +120,7 @@ static uint32_t again_choose(struct shared *d, struct ox_pos *ret_from)
     return count;
 }
 
+// False if there is nothing to read again.
 static bool shared_read_again(struct shared *d)
 {
     struct ox_pos from;
@@ -145,6 +134,8 @@ static bool shared_read_again(struct shared *d)
     }
     if (!count)
         return false;
+    if (!pump_may_read(&d->pump, count))
+        return true;
     struct shared_again *again = d->again = ox_malloc(sizeof *again);
     d->pump.rereading = true;
     again->dispatcher = d;
@@ -179,7 +170,6 @@ static void read_done(struct ox_op *op)
         if (!d->discard)
             shared_deliver_new(d, d->pump.read.entries, d->pump.read.count);
         d->skipping = d->delayed.count == delayed + d->pump.read.count;
-        shared_count_passed(d, d->delayed.count - delayed);
         ox_cursor_read_fini(&d->pump.read);
     }
     shared_unread(d);
@@ -188,7 +178,10 @@ static void read_done(struct ox_op *op)
 
 static void shared_read_new(struct shared *d)
 {
-    d->pump.read = (struct ox_cursor_read){.entries_max = d->skipping ? SHARED_SKIP_ENTRIES : shared_room(d),
+    uint32_t entries = d->skipping ? SHARED_SKIP_ENTRIES : shared_room(d);
+    if (!pump_may_read_on(&d->pump, entries))
+        return;
+    d->pump.read = (struct ox_cursor_read){.entries_max = entries,
                                            .bytes_max = shared_sub(d)->topic->shard->config.dispatch_bytes_max};
     d->discard = false;
     ox_op_init(&d->pump.read.op, shared_loop(d), read_done, "dispatch.read");
