@@ -149,6 +149,55 @@ static void test_the_busiest_topics_are_ranked_in_slices(void **state)
     assert_in_range(load_peak(*state, MANY), 1, 2 * few);
 }
 
+// Each of the 65,536 hashes belongs to one consumer.
+static void expect_all_hashes(const json_t *stats, size_t consumers)
+{
+    json_t *list = json_object_get(json_object_get(json_object_get(stats, "subscriptions"), "s"), "consumers");
+    json_int_t hashes = 0;
+    assert_int_equal(json_array_size(list), consumers);
+    OX_JSON_EACH(list, consumer) {
+        assert_true(json_is_array(json_object_get(consumer, "keyHashRangeArrays")));
+        OX_JSON_EACH(json_object_get(consumer, "keyHashRangeArrays"), range)
+            hashes += json_integer_value(json_array_get(range, 1)) - json_integer_value(json_array_get(range, 0)) + 1;
+    }
+    assert_int_equal(hashes, 65536);
+}
+
+static size_t key_stats_peak(struct scene *t, uint32_t points)
+{
+    struct rig *r = &t->w.rig;
+    struct ox_topic *topic = rig_topic(r, "keyed-partition-0");
+    enum { CONSUMERS = 120 };
+    OX_CLEANUP(ox_free_ptr)
+    struct rig_consumer *consumers = ox_calloc(CONSUMERS, sizeof *consumers);
+    r->shard.config.key_points = points;
+    for (struct rig_consumer *c = consumers; c < consumers + CONSUMERS; c++) {
+        struct ox_subscribe o = rig_subscribe_op(c, "s");
+        o.type = OX_SUB_KEY_SHARED;
+        rig_op(r, &o.op);
+        ox_subscribe(topic, &o);
+        assert_int_equal(rig_wait(r, &o.op), OX_OK);
+        *c = (struct rig_consumer){.rig = r, .consumer = o.consumer};
+    }
+    size_t peak = scene_get(t, "/admin/v2/persistent/public/default/keyed-partition-0/stats");
+    expect_all_hashes(t->answer, CONSUMERS);
+    peak += scene_get(t, "/admin/v2/persistent/public/default/keyed/partitioned-stats");
+    expect_all_hashes(t->answer, CONSUMERS);
+    expect_all_hashes(json_object_get(json_object_get(t->answer, "partitions"), topic->name.full), CONSUMERS);
+    for (size_t i = 0; i < CONSUMERS; i++)
+        ox_consumer_close(consumers[i].consumer);
+    ox_topic_put(topic);
+    return peak;
+}
+
+static void test_ranges_of_key_hashes_need_no_json_values(void **state)
+{
+    struct scene *t = *state;
+    kafka_create_topic(&t->w, "keyed", 1, NULL);
+    size_t few = key_stats_peak(t, 10);
+    assert_in_range(key_stats_peak(t, 100), 1, few + few / 10);
+}
+
 static void undo_add(struct scene *t, size_t from, size_t count)
 {
     for (size_t i = from; i < count; i++) {
@@ -268,6 +317,7 @@ int main(void)
         SCENE_TEST(test_the_summary_of_a_topic_is_made_in_slices),
         SCENE_TEST(test_only_the_first_page_of_topics_lists_them),
         SCENE_TEST(test_the_busiest_topics_are_ranked_in_slices),
+        SCENE_TEST(test_ranges_of_key_hashes_need_no_json_values),
         SCENE_TEST(test_the_undo_list_is_made_in_slices),
         SCENE_TEST(test_the_undo_list_of_one_topic_reads_no_other_entries),
         SCENE_TEST(test_an_entry_is_found_after_a_restore_has_renamed_its_topic),

@@ -35,7 +35,7 @@ static void sum_object(json_t *sum, json_t *part);
 static void sum_member(json_t *sum, const char *name, json_t *value)
 {
     static const char *const levels[] = {"backlogQuotaLimitSize", "backlogQuotaLimitTime", "producerId",
-                                         "averageMsgSize",        "avgMessagesPerEntry",   "keyHashRangeArrays"};
+                                         "averageMsgSize",        "avgMessagesPerEntry",   STATS_RANGES};
     json_t *had = json_object_get(sum, name);
     bool level = false;
     for (size_t i = 0; i < OX_COUNT(levels); i++)

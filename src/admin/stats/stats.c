@@ -19,17 +19,34 @@ static struct stats_options stats_options(struct admin_request *r)
                                   .earliest = admin_query_true(r, "getEarliestTimeInBacklog")};
 }
 
+static void stats_add(struct admin_request *r, json_t *stats)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str text = {0};
+    stats_print(&text, stats);
+    admin_add(r, text.data, text.len);
+}
+
+static ox_step stats_merged(struct ox_seq *s)
+{
+    return each_ran(CONTAINER_OF(s, struct admin_each, seq), OX_OK);
+}
+
 static ox_step stats_tell(struct admin_each *e)
 {
     struct stats_options options = stats_options(e->request);
     options.times = e->notes;
     options.scan_ns = (uint64_t)e->number;
-    json_auto_t *stats = stats_topic(e->topic, options);
+    json_t *stats = stats_topic(e->topic, options);
+    bool is_long = stats_are_long(stats);
     if (e->verb->merge)
         e->verb->merge(e, stats);
+    else if (is_long)
+        return stats_add_aside(e, stats);
     else
-        e->result = json_incref(stats);
-    return each_ran(e, OX_OK);
+        stats_add(e->request, stats);
+    json_decref(stats);
+    return is_long ? OX_SLEEP(&e->seq, ADMIN_PAUSE_NS, stats_merged) : each_ran(e, OX_OK);
 }
 
 static ox_step stats_scanned(struct ox_seq *s)
@@ -103,7 +120,13 @@ static ox_step stats_run(struct admin_each *e)
     return stats_look(e);
 }
 
-static const struct admin_verb stats_verb = {.name = "admin.topic.stats", .partitioned = EACH_NOT_FOUND, .run = stats_run};
+static void stats_answer(struct admin_each *e)
+{
+    admin_added(e->request, HTTP_OK, "application/json");
+}
+
+static const struct admin_verb stats_verb = {
+    .name = "admin.topic.stats", .partitioned = EACH_NOT_FOUND, .run = stats_run, .answer = stats_answer};
 
 // ---- sums over partitions
 
@@ -118,8 +141,12 @@ static void partitioned_merge(struct admin_each *e, json_t *one)
         if (admin_query_true(e->request, "lagSeconds") && !json_object_get(subscription, "lagSeconds"))
             put(subscription, "lagSeconds", json_integer(OX_LAG_UNKNOWN));
     const char *wanted = admin_query(e->request, "perPartition");
-    if (!wanted || strcasecmp(wanted, "false") != 0)
-        admin_add_member(e->request, e->at == 0, e->name.full, one);
+    if (!wanted || strcasecmp(wanted, "false") != 0) {
+        admin_adds(e->request, e->at ? "," : "");
+        admin_add_text(e->request, e->name.full);
+        admin_adds(e->request, ":");
+        stats_add(e->request, one);
+    }
     stats_sum_into(e->result, one, e->request->admin->shard->config.cluster);
 }
 
@@ -129,9 +156,11 @@ static void partitioned_answer(struct admin_each *e)
     json_object_del(e->result, "ownerBroker");
     json_object_del(e->result, "deduplicationStatus");
     json_object_del(e->result, "oldestBacklogMessageSubscriptionName");
-    admin_adds(e->request, "}");
-    OX_JSON_MEMBERS(e->result, name, value)
-        admin_add_member(e->request, false, name, value);
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str sum = {0};
+    stats_print(&sum, e->result);
+    admin_adds(e->request, json_object_size(e->result) ? "}," : "}");
+    admin_add(e->request, sum.data + 1, sum.len - 2); // without its braces
     stats_metadata_answer(e);
 }
 

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "admin/stats/stats_int.h"
+#include "base/encoding/decimal.h"
 #include "broker/compaction/compaction.h"
 #include "broker/keys/selector.h"
 #include "broker/producer/producer.h"
@@ -58,8 +59,11 @@ static void put_key_sharing(json_t *o, const struct ox_subscription *s)
 // Of one consumer, or of a subscription.
 struct key_stats {
     struct ox_map_node by_consumer;
-    json_t *ranges, *draining; // NULL: not listed
-    uint64_t hashes, entries;  // that drain
+    struct ox_str ranges;     // as JSON, up to the start of the last one; empty if there is none
+    uint32_t ranges_end;      // the last hash of that range
+    json_t *draining;         // NULL: not listed
+    uint64_t hashes, entries; // that drain
+    bool lists_ranges;
 };
 
 // One walk over the hashes fills in all consumers.
@@ -76,11 +80,21 @@ static struct key_stats *key_table_find(const struct key_table *table, const str
 
 static void add_range(void *ctx, const struct ox_consumer *c, uint32_t from, uint32_t to)
 {
-    json_t *ranges = key_table_find(ctx, c)->ranges, *last = json_array_get(ranges, json_array_size(ranges) - 1);
-    if (last && json_integer_value(json_array_get(last, 1)) + 1 == (json_int_t)from)
-        json_array_set_new(last, 1, json_integer((json_int_t)to));
-    else
-        json_array_append_new(ranges, json_pack("[I, I]", (json_int_t)from, (json_int_t)to));
+    struct key_stats *keys = key_table_find(ctx, c);
+    bool is_first = keys->ranges.len == 0;
+    if (is_first || keys->ranges_end + 1 != from) {
+        if (!is_first)
+            ox_decimal_add(&keys->ranges, keys->ranges_end);
+        ox_str_adds(&keys->ranges, is_first ? "[" : "],[");
+        ox_decimal_add(&keys->ranges, from);
+        ox_str_adds(&keys->ranges, ",");
+    }
+    keys->ranges_end = to;
+}
+
+static json_t *ranges_text(const struct key_stats *keys)
+{
+    return keys->ranges.len ? json_sprintf("[%s%u]]", keys->ranges.data, keys->ranges_end) : json_string("[]");
 }
 
 static void add_draining(void *ctx, const struct ox_consumer *holder, uint32_t hash, uint32_t entries, uint32_t refused)
@@ -106,7 +120,7 @@ static void key_table_init(struct key_table *table, const struct ox_subscription
     OX_LIST_EACH_OF(&s->consumers, const struct ox_consumer, link, c) {
         if (!lists_consumers)
             break;
-        *keys = (struct key_stats){.ranges = selector ? json_array() : NULL, .draining = keyed ? json_array() : NULL};
+        *keys = (struct key_stats){.lists_ranges = selector, .draining = keyed ? json_array() : NULL};
         ox_map_put_u64(&table->by_consumer, &keys++->by_consumer, (uintptr_t)c);
     }
     if (selector && lists_consumers)
@@ -119,7 +133,7 @@ static void key_table_fini(struct key_table *table)
 {
     OX_MAP_EACH_OF(&table->by_consumer, struct key_stats, by_consumer, keys) {
         ox_map_remove(&table->by_consumer, &keys->by_consumer);
-        json_decref(keys->ranges);
+        ox_str_fini(&keys->ranges);
         json_decref(keys->draining);
     }
     ox_free(table->consumers);
@@ -127,8 +141,8 @@ static void key_table_fini(struct key_table *table)
 
 static void put_keys(json_t *o, const struct key_stats *keys, uint64_t hashes_cleared)
 {
-    if (keys->ranges)
-        put(o, "keyHashRangeArrays", json_incref(keys->ranges));
+    if (keys->lists_ranges)
+        put(o, STATS_RANGES, ranges_text(keys));
     put_count(o, "drainingHashesCount", keys->hashes);
     put_count(o, "drainingHashesClearedTotal", hashes_cleared);
     put_count(o, "drainingHashesUnackedMessages", keys->entries);
