@@ -141,6 +141,8 @@ void ox_cursor_reset_into(struct ox_cursor *c, struct ox_op *op, struct ox_pos m
 // c->position_properties has what is stored or being stored.
 void ox_cursor_mark_delete_with(struct ox_cursor *c, struct ox_cursor_ack *ack, struct ox_pos p,
                                 const struct ox_kv *properties);
+// Likewise without the copy. `take_properties` is empty afterwards.
+void ox_cursor_mark_delete_taking(struct ox_cursor *c, struct ox_cursor_ack *ack, struct ox_pos p, struct ox_kv *take_properties);
 // Replaces the subscription properties in the node.
 void ox_cursor_set_properties(struct ox_cursor *c, struct ox_op *op, const struct ox_kv *properties);
 // True for a key that the broker uses itself. The properties that a caller gives a cursor must not have one.

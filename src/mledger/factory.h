@@ -5,6 +5,7 @@
 #include "base/limits.h"
 #include "base/map.h"
 #include "base/stats/metrics.h"
+#include "io/gate.h"
 #include "io/net/egress.h"
 #include "io/seq.h"
 #include "ledger/router.h"
@@ -98,6 +99,7 @@ struct ox_ml_factory {
     struct ox_egress egress;        // public: for the reads and connections of all consumers
     uint64_t copied_bytes;          // private: out of the cache, since large reads last paused
     struct ox_timer copy_pause;     // private: started while they pause
+    struct ox_gate cursor_loads;    // private: for the acknowledged ranges of recovered cursors
     struct ox_map open;             // private: managed ledgers by name
     struct ox_map claims;           // private: logs whose nodes are being worked on from outside, by name (offline.h)
     struct ox_list handles;         // private: ledgers with a handle that can be closed, the longest unused first

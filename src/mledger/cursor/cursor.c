@@ -277,17 +277,20 @@ void cursor_track_trimmed(struct ox_cursor *c, const struct ox_ml_read *read)
 }
 
 // A compacted ledger is deleted once the cursor names its successor, so the fallback must never name an earlier one.
-static void cursor_replace_properties(struct ox_cursor *c, const struct ox_kv *properties)
+// `properties` gets the former ones.
+static void cursor_replace_properties(struct ox_cursor *c, struct ox_kv *properties)
 {
     struct cursor_impl *impl = cursor_impl(c);
     if (strcmp(c->name, ML_COMPACTION_CURSOR) == 0 || !properties->count != !c->position_properties.count)
         impl->fallback_version = impl->version + 1;
-    ox_kv_copy(&c->position_properties, properties);
+    struct ox_kv former = c->position_properties;
+    c->position_properties = *properties;
+    *properties = former;
     cursor_changes_drop(c);
 }
 
-// properties: replaces those kept with the position, where that does not go back; NULL: they stay.
-static void cursor_mark(struct ox_cursor *c, struct ox_cursor_ack *ack, struct ox_pos p, const struct ox_kv *properties)
+// properties: is swapped with those kept with the position, where that does not go back; NULL: they stay.
+static void cursor_mark(struct ox_cursor *c, struct ox_cursor_ack *ack, struct ox_pos p, struct ox_kv *properties)
 {
     enum ox_err err = cursor_refuses(c);
     if (err != OX_OK) {
@@ -324,7 +327,10 @@ void ox_cursor_store_state(struct ox_cursor *c, struct ox_cursor_ack *ack, const
     if (rewinds)
         impl->rewind_version = impl->fallback_version = impl->version + 1;
     impl->properties_dirty |= c->position_properties.count == 0; // the first state needs no cursor ledger
-    cursor_replace_properties(c, properties);
+    OX_CLEANUP(ox_kv_fini)
+    struct ox_kv copy = {0};
+    ox_kv_copy(&copy, properties);
+    cursor_replace_properties(c, &copy);
     c->mark_delete = c->ml->last;
     cursor_settle(c);
     cursor_changed(c, ack);
@@ -337,7 +343,15 @@ void ox_cursor_mark_delete(struct ox_cursor *c, struct ox_cursor_ack *ack, struc
 
 void ox_cursor_mark_delete_with(struct ox_cursor *c, struct ox_cursor_ack *ack, struct ox_pos p, const struct ox_kv *properties)
 {
-    cursor_mark(c, ack, p, properties);
+    struct ox_kv copy = {0};
+    ox_kv_copy(&copy, properties);
+    ox_cursor_mark_delete_taking(c, ack, p, &copy);
+}
+
+void ox_cursor_mark_delete_taking(struct ox_cursor *c, struct ox_cursor_ack *ack, struct ox_pos p, struct ox_kv *take_properties)
+{
+    cursor_mark(c, ack, p, take_properties);
+    ox_kv_fini(take_properties);
 }
 
 struct ox_pos ox_cursor_skip_target(const struct ox_cursor *c, uint64_t n)

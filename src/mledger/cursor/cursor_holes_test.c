@@ -68,7 +68,12 @@ static size_t round_trip(struct holes_world *h, size_t bytes_max)
     struct ox_cursor *copy = cursor_new(h->ml, "copy", false, h->c->mark_delete);
     assert_in_range(record.len, 1, bytes_max);
     assert_true(cursor_entry_is_position(record));
-    assert_int_equal(cursor_take_position(copy, record, NULL), OX_OK);
+    struct cursor_intake in = {0};
+    assert_int_equal(cursor_intake_decode(&in, record), OX_OK);
+    cursor_intake_begin(&in, copy);
+    while (cursor_intake_continue(&in, copy, 7) >= 7)
+        continue;
+    cursor_intake_end(&in, copy, NULL);
     size_t count = copy->range_count;
     for (size_t i = 0; i < copy->hole_count; i++) {
         const struct ox_ranges *acked = &copy->holes[i].acked;
@@ -95,6 +100,49 @@ static void test_holes_of_several_ledgers_survive_a_crash_and_a_close(void **sta
     ox_cursor_delete(h->c, NULL, &(struct ox_pos){h->ledger, 2}, 1);
     restart(h, false);
     assert_int_equal(ox_cursor_backlog(h->c), 10999);
+}
+
+static size_t ranges_loaded(struct holes_world *h)
+{
+    struct ox_mledger *ml = CONTAINER_OR_NULL(ox_map_first(&h->w.factory.open), struct ox_mledger, by_name);
+    size_t count = 0;
+    if (ml)
+        OX_LIST_EACH_OF(&ml->cursors, struct ox_cursor, link, c)
+            count += c->range_count;
+    return count;
+}
+
+// Opens the log again, and returns the most ranges that its cursors take between two polls.
+static size_t longest_load(struct holes_world *h)
+{
+    struct ox_ml_open open = {0};
+    size_t most = 0;
+    assert_int_equal(world_close(&h->w, h->ml), OX_OK);
+    world_op(&h->w, &open.op);
+    ox_mledger_open(&h->w.factory, &open, NAME, false);
+    while (ox_op_pending(&open.op)) {
+        size_t before = ranges_loaded(h);
+        assert_true(ox_sim_step(h->w.sim));
+        most = OX_MAX(most, ranges_loaded(h) - before);
+    }
+    assert_int_equal(open.op.err, OX_OK);
+    h->ml = open.ml;
+    return most;
+}
+
+static void test_holes_are_loaded_in_slices(void **state)
+{
+    enum { HOLES = 70000 };
+    struct holes_world *h = *state;
+    h->w.factory.settings.ledger_entries_max = 2 * HOLES + 1;
+    world_fill(&h->w, h->ml, 0, 2 * HOLES);
+    for (char name[] = "a"; *name <= 'b'; name[0]++) {
+        h->c = world_cursor(&h->w, h->ml, name, OX_POS_EARLIEST);
+        add_holes(h, HOLES, 2);
+        flush(h);
+        assert_in_range(longest_load(h), 1, 65000);
+        assert_int_equal(ranges_loaded(h), (size_t)(*name - 'a' + 1) * HOLES);
+    }
 }
 
 static void test_holes_in_many_batches_survive_a_close(void **state)
@@ -402,6 +450,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_holes_of_several_ledgers_survive_a_crash_and_a_close, begin, end),
+        cmocka_unit_test_setup_teardown(test_holes_are_loaded_in_slices, begin, end),
         cmocka_unit_test_setup_teardown(test_holes_in_many_batches_survive_a_close, begin, end),
         cmocka_unit_test_setup_teardown(test_holes_in_blocks_equal_one_list_of_ranges, begin, end),
         cmocka_unit_test_setup_teardown(test_holes_an_acknowledgement_touches_one_block, begin, end),

@@ -265,9 +265,23 @@ struct ox_pos cursor_first_position(const struct ox_cursor *c);
 // and holds a fallback: `snapshot`, or the position and properties of the record being flushed if that has properties.
 struct ox_buf cursor_pack_node(const struct ox_cursor *c, bool with_position, struct ox_location where,
                                struct ox_pos snapshot);
-// Takes a PositionInfo's position and ranges as the cursor's state, and then the changes since, which may be NULL.
-// Errors: CORRUPT, which leaves the cursor as it was.
-enum ox_err cursor_take_position(struct ox_cursor *c, struct ox_buf record, const struct ack_changes *changes) OX_CHECKED;
+
+// A PositionInfo on its way into a cursor. Zeroed memory is ready for cursor_intake_decode.
+struct cursor_intake {
+    struct ox_arena arena;
+    Mldata__PositionInfo *info;
+    struct ox_kv longs;
+    cursor_take_fn *take;
+    size_t range, bitmap, word; // the next ones to take
+};
+// Decodes a record. It may run on a worker thread. Errors: CORRUPT, which leaves the intake zeroed.
+enum ox_err cursor_intake_decode(struct cursor_intake *in, struct ox_buf record) OX_CHECKED;
+// Takes the position and its properties as the cursor's.
+void cursor_intake_begin(struct cursor_intake *in, struct ox_cursor *c);
+// Takes the next ranges, and returns their number. If that is less than `enough`, all are taken. An empty word counts as one.
+size_t cursor_intake_continue(struct cursor_intake *in, struct ox_cursor *c, size_t enough);
+// Takes the partly acknowledged batches, and then the changes since the record, which may be NULL. Zeroes the intake.
+void cursor_intake_end(struct cursor_intake *in, struct ox_cursor *c, const struct ack_changes *changes);
 // The full record for a base and its changes, of a log that is not open; the caller owns one reference.
 // Errors: CORRUPT, TOO_BIG.
 enum ox_err cursor_merge(struct ox_ml_factory *f, const char *log, const char *cursor, struct ox_buf base,

@@ -1,8 +1,8 @@
 // cursor_record.c - a cursor's state to and from Pulsar's records: the node and the entries of cursor ledgers.
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/encoding/decimal.h"
 #include "base/encoding/varint.h"
 #include "base/limits.h"
 #include "mledger/cursor/cursor_impl.h"
@@ -27,8 +27,9 @@ bool cursor_fits_node(const struct ox_cursor *c)
 static Mldata__LongProperty **cursor_longs(const struct ox_kv *longs, struct ox_arena *arena, size_t *ret_count)
 {
     Mldata__LongProperty **list = ox_arena_alloc(arena, (longs->count + 1) * sizeof *list);
+    Mldata__LongProperty *items = ox_arena_alloc(arena, (longs->count + 1) * sizeof *items);
     for (size_t i = 0; i < longs->count; i++) {
-        list[i] = ox_arena_alloc(arena, sizeof **list);
+        list[i] = &items[i];
         mldata__long_property__init(list[i]);
         list[i]->name = longs->pairs[i].key;
         list[i]->value = strtoll(longs->pairs[i].value, NULL, 10);
@@ -166,30 +167,27 @@ static void cursor_take_ranges(struct ox_cursor *c, Mldata__MessageRange **range
     }
 }
 
-// Acknowledged entries as words of a bit set.
-static void cursor_take_words(struct ox_cursor *c, const Mldata__LongListMap *map, cursor_take_fn *take)
+// One word of a bit set of acknowledged entries. Returns the number of its ranges.
+static size_t cursor_take_word(struct ox_cursor *c, const Mldata__LongListMap *map, size_t w, cursor_take_fn *take)
 {
-    for (size_t w = 0; w < map->n_values; w++) {
-        uint64_t bits = (uint64_t)map->values[w];
-        while (bits) {
-            uint64_t rest = bits & (bits + (bits & -bits)), run = bits ^ rest; // the lowest run of set bits
-            int64_t first = (int64_t)w * 64 + __builtin_ctzll(run);
-            take(c, map->key, first, first + __builtin_popcountll(run) - 1);
-            bits = rest;
-        }
+    size_t count = 0;
+    for (uint64_t bits = (uint64_t)map->values[w]; bits; count++) {
+        uint64_t rest = bits & (bits + (bits & -bits)), run = bits ^ rest; // the lowest run of set bits
+        take(c, map->key, (int64_t)w * 64 + __builtin_ctzll(run), (int64_t)w * 64 + 63 - __builtin_clzll(run));
+        bits = rest;
     }
+    return count;
 }
 
 // Deduplication has a property for each producer, which is too many to search the list for each.
-static void cursor_take_longs(struct ox_cursor *c, Mldata__LongProperty **longs, size_t count)
+static void cursor_take_longs(struct ox_kv *kv, Mldata__LongProperty **longs, size_t count)
 {
-    struct ox_kv *kv = &c->position_properties;
     struct ox_map names = {0};
     struct ox_map_node *nodes = ox_calloc(count + 1, sizeof *nodes);
     ox_kv_fini(kv);
     for (size_t i = 0; i < count; i++) {
-        char number[24];
-        snprintf(number, sizeof number, "%lld", (long long)longs[i]->value);
+        char room[OX_DECIMAL_BYTES];
+        const char *number = ox_decimal(longs[i]->value, room);
         if (ox_map_find_str(&names, longs[i]->name)) {
             ox_kv_set(kv, longs[i]->name, number);
         } else {
@@ -202,29 +200,53 @@ static void cursor_take_longs(struct ox_cursor *c, Mldata__LongProperty **longs,
     ox_free(nodes);
 }
 
-static enum ox_err cursor_take_record(struct ox_cursor *c, struct ox_buf record, const struct ack_changes *changes, cursor_take_fn *take)
+enum ox_err cursor_intake_decode(struct cursor_intake *in, struct ox_buf record)
 {
-    struct ox_arena arena;
-    ox_arena_init(&arena, CURSOR_ARENA_BYTES);
-    Mldata__PositionInfo *info = NULL;
-    enum ox_err err = ox_position_decode(&arena, record, &info);
-    if (err == OX_OK) {
-        c->mark_delete = (struct ox_pos){info->ledger_id, info->entry_id};
-        cursor_take_ranges(c, info->individual_deleted_messages, info->n_individual_deleted_messages, take);
-        for (size_t i = 0; i < info->n_individual_deleted_message_ranges; i++)
-            cursor_take_words(c, info->individual_deleted_message_ranges[i], take);
-        cursor_take_longs(c, info->properties, info->n_properties);
-        cursor_take_parts(c, info->batched_entry_deletion_index_info, info->n_batched_entry_deletion_index_info);
+    ox_arena_init(&in->arena, CURSOR_ARENA_BYTES);
+    if (ox_position_decode(&in->arena, record, &in->info) != OX_OK) {
+        ox_arena_fini(&in->arena);
+        *in = (struct cursor_intake){0};
+        return OX_E_CORRUPT;
     }
-    ox_arena_fini(&arena);
-    if (err == OX_OK && changes)
-        cursor_changes_apply(c, changes, take);
-    return err == OX_OK ? OX_OK : OX_E_CORRUPT;
+    cursor_take_longs(&in->longs, in->info->properties, in->info->n_properties);
+    in->take = cursor_take_entries;
+    return OX_OK;
 }
 
-enum ox_err cursor_take_position(struct ox_cursor *c, struct ox_buf record, const struct ack_changes *changes)
+void cursor_intake_begin(struct cursor_intake *in, struct ox_cursor *c)
 {
-    return cursor_take_record(c, record, changes, cursor_take_entries);
+    c->mark_delete = (struct ox_pos){in->info->ledger_id, in->info->entry_id};
+    ox_kv_fini(&c->position_properties);
+    c->position_properties = in->longs;
+    in->longs = (struct ox_kv){0};
+}
+
+size_t cursor_intake_continue(struct cursor_intake *in, struct ox_cursor *c, size_t enough)
+{
+    const Mldata__PositionInfo *info = in->info;
+    size_t taken = OX_MIN(enough, info->n_individual_deleted_messages - in->range);
+    if (taken)
+        cursor_take_ranges(c, info->individual_deleted_messages + in->range, taken, in->take);
+    in->range += taken;
+    while (taken < enough && in->bitmap < info->n_individual_deleted_message_ranges) {
+        const Mldata__LongListMap *map = info->individual_deleted_message_ranges[in->bitmap];
+        size_t ranges = in->word < map->n_values ? cursor_take_word(c, map, in->word++, in->take) : 0;
+        taken += OX_MAX(ranges, 1U);
+        if (in->word == map->n_values) {
+            in->bitmap++;
+            in->word = 0;
+        }
+    }
+    return taken;
+}
+
+void cursor_intake_end(struct cursor_intake *in, struct ox_cursor *c, const struct ack_changes *changes)
+{
+    cursor_take_parts(c, in->info->batched_entry_deletion_index_info, in->info->n_batched_entry_deletion_index_info);
+    if (changes)
+        cursor_changes_apply(c, changes, in->take);
+    ox_arena_fini(&in->arena);
+    *in = (struct cursor_intake){0};
 }
 
 static void cursor_take_unchecked(struct ox_cursor *c, int64_t ledger, int64_t first, int64_t last)
@@ -237,11 +259,17 @@ static void cursor_take_unchecked(struct ox_cursor *c, int64_t ledger, int64_t f
 enum ox_err cursor_merge(struct ox_ml_factory *f, const char *log, const char *cursor, struct ox_buf base,
                          const struct ack_changes *changes, struct ox_buf *ret)
 {
+    struct cursor_intake in = {0};
+    if (cursor_intake_decode(&in, base) != OX_OK)
+        return OX_E_CORRUPT;
     struct ox_mledger ml = {.factory = f, .name = ox_strdup(log)};
     struct ox_cursor c = {.ml = &ml, .name = ox_strdup(cursor)};
     bool is_whole = false;
-    enum ox_err err = cursor_take_record(&c, base, changes, cursor_take_unchecked);
-    struct ox_buf record = err == OX_OK ? cursor_pack_position(&c, c.mark_delete, &is_whole) : ox_buf_empty();
+    in.take = cursor_take_unchecked;
+    cursor_intake_begin(&in, &c);
+    (void)cursor_intake_continue(&in, &c, SIZE_MAX);
+    cursor_intake_end(&in, &c, changes);
+    struct ox_buf record = cursor_pack_position(&c, c.mark_delete, &is_whole);
     cursor_drop_blocks(&c, 0, c.hole_count);
     ox_free(c.holes);
     ox_batch_acks_fini(&c.batches);
@@ -252,7 +280,7 @@ enum ox_err cursor_merge(struct ox_ml_factory *f, const char *log, const char *c
         *ret = record;
     else
         ox_buf_unref(&record);
-    return err == OX_OK && !is_whole ? OX_E_TOO_BIG : err;
+    return is_whole ? OX_OK : OX_E_TOO_BIG;
 }
 
 bool ox_cursor_key_is_reserved(const char *key)
@@ -284,7 +312,7 @@ enum ox_err cursor_take_node(struct ox_cursor *c, struct ox_buf value, struct ox
             c->mark_delete = (struct ox_pos){info->mark_delete_ledger_id, info->mark_delete_entry_id};
         if (info->has_last_active)
             c->last_active_ms = (uint64_t)info->last_active;
-        cursor_take_longs(c, info->properties, info->n_properties);
+        cursor_take_longs(&c->position_properties, info->properties, info->n_properties);
         if (info->cursors_ledger_id < 0) {
             cursor_take_ranges(c, info->individual_deleted_messages, info->n_individual_deleted_messages, cursor_take_entries);
             cursor_take_parts(c, info->batched_entry_deletion_index_info, info->n_batched_entry_deletion_index_info);

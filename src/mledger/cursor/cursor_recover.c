@@ -6,6 +6,9 @@
 #include "mledger/pulsar.h"
 
 #define RECOVERY_WORKERS_MAX 16u // cursors of one log that are opened or closed at the same time
+#define DECODED_ON_LOOP_BYTES_MAX ((size_t)64 * 1024) // a worker thread decodes a larger record
+#define RANGES_PER_WORK 16U
+#define SLICE_RANGES ((size_t)OX_GATE_WORK * RANGES_PER_WORK)
 
 // The cursors of one log, which the workers take in turn.
 struct recovery_list {
@@ -28,6 +31,10 @@ struct cursor_recovery {
     struct ox_ledger_open open;
     struct ox_read read;
     struct cursor_search search;
+    struct ox_job decoding;
+    enum ox_err decoded;
+    struct cursor_intake intake;
+    struct ox_ticket turn; // to take further ranges
 };
 
 static ox_step recovery_node(struct ox_seq *s);
@@ -148,18 +155,10 @@ static ox_step recovery_try_entry(struct ox_seq *s)
     return OX_WAIT(s, recovery_entry);
 }
 
-static ox_step recovery_entry(struct ox_seq *s)
+// The entry is taken, or cannot be.
+static ox_step recovery_entry_over(struct ox_seq *s, enum ox_err err)
 {
     struct cursor_recovery *r = recovery_of(s);
-    enum ox_err err = s->err;
-    if (err == OX_OK) {
-        bool needs_base = cursor_search_holds(&r->search, r->read.entries[0]);
-        if (!needs_base)
-            err = cursor_take_position(r->cursor, r->read.entries[0], r->search.held.len ? &r->search.changes : NULL);
-        ox_read_fini(&r->read);
-        if (needs_base)
-            return OX_GOTO(s, recovery_try_entry);
-    }
     if (err == OX_E_CORRUPT || (err == OX_E_NO_ENTRY && r->ml->factory->settings.skip_unrecoverable)) {
         ox_warn(recovery_log(r), "cursor.entry.corrupt", "log=%s cursor=%s ledger=%lld entry=%lld where=\"%s\"",
                 r->ml->name, r->cursor->name, (long long)r->where.id, (long long)r->search.entry, r->read.where);
@@ -171,6 +170,71 @@ static ox_step recovery_entry(struct ox_seq *s)
     ox_buf_unref(&r->search.held);
     ox_ledger_release(r->open.ledger);
     return err == OX_OK ? OX_GOTO(s, recovery_settle) : recovery_failed(s, err, "entry");
+}
+
+static ox_step recovery_taken(struct ox_seq *s)
+{
+    struct cursor_recovery *r = recovery_of(s);
+    cursor_intake_end(&r->intake, r->cursor, r->search.held.len ? &r->search.changes : NULL);
+    return recovery_entry_over(s, OX_OK);
+}
+
+// False if the rest of the ranges has to wait for its turn. Nobody uses the cursors, or changes the list of ledgers,
+// before the log is open.
+static bool recovery_take_ranges(struct cursor_recovery *r)
+{
+    struct ox_gate *gate = &r->ml->factory->cursor_loads;
+    while (ox_gate_enter(gate, &r->turn)) {
+        size_t taken = cursor_intake_continue(&r->intake, r->cursor, SLICE_RANGES);
+        ox_gate_spend(gate, taken / RANGES_PER_WORK);
+        if (taken < SLICE_RANGES)
+            return true;
+    }
+    return false;
+}
+
+static void recovery_admitted(struct ox_ticket *ticket)
+{
+    struct cursor_recovery *r = CONTAINER_OF(ticket, struct cursor_recovery, turn);
+    if (recovery_take_ranges(r))
+        ox_seq_resume(&r->seq, OX_OK);
+}
+
+static ox_step recovery_decoded(struct ox_seq *s)
+{
+    struct cursor_recovery *r = recovery_of(s);
+    ox_read_fini(&r->read);
+    if (r->decoded != OX_OK)
+        return recovery_entry_over(s, r->decoded);
+    cursor_intake_begin(&r->intake, r->cursor);
+    r->turn.admitted = recovery_admitted;
+    return recovery_take_ranges(r) ? OX_GOTO(s, recovery_taken) : OX_WAIT(s, recovery_taken);
+}
+
+static void recovery_decode(struct ox_job *job)
+{
+    struct cursor_recovery *r = CONTAINER_OF(job, struct cursor_recovery, decoding);
+    r->decoded = cursor_intake_decode(&r->intake, r->read.entries[0]);
+}
+
+static ox_step recovery_entry(struct ox_seq *s)
+{
+    struct cursor_recovery *r = recovery_of(s);
+    if (s->err != OX_OK)
+        return recovery_entry_over(s, s->err);
+    if (cursor_search_holds(&r->search, r->read.entries[0])) {
+        ox_read_fini(&r->read);
+        return OX_GOTO(s, recovery_try_entry);
+    }
+    if (r->read.entries[0].len <= DECODED_ON_LOOP_BYTES_MAX) {
+        recovery_decode(&r->decoding);
+        return OX_GOTO(s, recovery_decoded);
+    }
+    r->decoded = OX_E_SHUTDOWN; // stays if the job never runs
+    r->decoding = (struct ox_job){.run = recovery_decode, .lane = OX_LANE_DECODE};
+    ox_seq_bind(s, &r->decoding.op, "cursor.decode");
+    ox_job_submit(s->loop, &r->decoding);
+    return OX_WAIT(s, recovery_decoded);
 }
 
 // Makes the position a legal one of this log. A ledger that was empty and dropped, at this opening or by a rollover, is no surprise; any other position that had

@@ -35,6 +35,7 @@ void ox_ml_factory_init(struct ox_ml_factory *f, uint64_t cache_bytes)
     ox_cache_init(&f->cache, f->loop, cache_bytes);
     ox_egress_init(&f->egress, f->loop);
     ox_timer_init(&f->copy_pause, f->loop, ml_read_resume);
+    ox_gate_init(&f->cursor_loads, f->loop, OX_GATE_WORK);
     f->open = f->claims = (struct ox_map){0};
     ox_list_init(&f->handles);
     ox_list_init(&f->discards);
@@ -66,6 +67,7 @@ void ox_ml_factory_fini(struct ox_ml_factory *f)
         ox_metric_fini(all[i]);
     ox_timer_stop(&f->idle);
     ox_timer_stop(&f->copy_pause);
+    ox_gate_fini(&f->cursor_loads);
     ox_free(f->sweep_bounds);
     ml_discard_fini(f);
     ml_follow_fini(f);
