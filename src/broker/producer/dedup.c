@@ -1,11 +1,10 @@
 // dedup.c - deduplication: what is known of each name, recognising, snapshots.
 #include "broker/producer/dedup.h"
 
-#include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/encoding/decimal.h"
 #include "base/mem.h"
 #include "base/text.h"
 #include "broker/core/topic_int.h"
@@ -16,6 +15,7 @@
 
 #define NAMES_PER_UPLOAD 128u // in a snapshot, which cost as much as replaying one upload to a bucket
 #define RETRY_NS (600 * OX_SEC) // a producer that has been away for longer is not expected to resend
+#define FREED_ON_LOOP_MAX 4000U // names; a worker thread frees more
 #define NAME_OF(n) CONTAINER_OF(n, struct dedup_name, by_name)
 
 void dedup_set_state(struct ox_dedup *d, enum dedup_state to, const char *why)
@@ -48,7 +48,7 @@ bool ox_dedup_is_on(const struct ox_topic *t)
 static void name_free(struct ox_dedup *d, struct dedup_name *n)
 {
     ox_map_remove(&d->names, &n->by_name);
-    ox_list_remove(&d->order, &n->link);
+    ox_list_remove(n->refs ? &d->used : &d->idle, &n->link);
     ox_free(n);
 }
 
@@ -56,11 +56,10 @@ static void name_free(struct ox_dedup *d, struct dedup_name *n)
 static void names_expire(struct ox_dedup *d, uint64_t idle_ns, size_t keep)
 {
     uint64_t now = ox_now_ns(d->topic->shard->loop);
-    OX_LIST_EACH_OF(&d->order, struct dedup_name, link, n) {
-        if (d->order.count <= keep || (!n->refs && now - n->left_ns < idle_ns))
+    OX_LIST_EACH_OF(&d->idle, struct dedup_name, link, n) {
+        if (ox_map_count(&d->names) <= keep || now - n->left_ns < idle_ns)
             return;
-        if (!n->refs)
-            name_free(d, n);
+        name_free(d, n);
     }
 }
 
@@ -73,7 +72,7 @@ bool dedup_admits(struct ox_topic *t, const void *name, size_t len)
     if (len && ox_map_find(&d->names, name, len))
         return true;
     names_expire(d, RETRY_NS, max - 1);
-    return !topic_exceeds(t, "brokerDeduplicationMaxNumberOfProducers", d->order.count + 1, 2 * max);
+    return !topic_exceeds(t, "brokerDeduplicationMaxNumberOfProducers", ox_map_count(&d->names) + 1, 2 * max);
 }
 
 struct dedup_name *ox_dedup_name(struct ox_topic *t, const void *name, size_t len)
@@ -82,7 +81,10 @@ struct dedup_name *ox_dedup_name(struct ox_topic *t, const void *name, size_t le
     struct ox_map_node *node = ox_map_find(&d->names, name, len);
     if (node) {
         struct dedup_name *there = NAME_OF(node);
-        there->refs++;
+        if (there->refs++ == 0) {
+            ox_list_remove(&d->idle, &there->link);
+            ox_list_push_back(&d->used, &there->link);
+        }
         there->is_dispensable = false;
         return there;
     }
@@ -92,7 +94,7 @@ struct dedup_name *ox_dedup_name(struct ox_topic *t, const void *name, size_t le
     n->pushed = n->stored = DEDUP_NONE;
     n->refs = 1;
     ox_map_put(&d->names, &n->by_name, n->name, len);
-    ox_list_push_back(&d->order, &n->link);
+    ox_list_push_back(&d->used, &n->link);
     names_expire(d, RETRY_NS, t->shard->config.dedup_names_max);
     return n;
 }
@@ -104,15 +106,15 @@ void ox_dedup_unref(struct ox_topic *t, struct dedup_name *n)
     if (--n->refs)
         return;
     n->left_ns = ox_now_ns(t->shard->loop);
-    ox_list_remove(&d->order, &n->link);
-    ox_list_push_back(&d->order, &n->link);
-    if (n->stored == DEDUP_NONE || (n->is_dispensable && d->order.count > t->shard->config.dedup_names_max))
+    ox_list_remove(&d->used, &n->link);
+    ox_list_push_back(&d->idle, &n->link);
+    if (n->stored == DEDUP_NONE || (n->is_dispensable && ox_map_count(&d->names) > t->shard->config.dedup_names_max))
         name_free(d, n);
 }
 
 void dedup_forget(struct ox_dedup *d)
 {
-    OX_LIST_EACH_OF(&d->order, struct dedup_name, link, n) {
+    OX_MAP_EACH_OF(&d->names, struct dedup_name, by_name, n) {
         n->pushed = n->stored = DEDUP_NONE;
         if (n->refs == 0)
             name_free(d, n);
@@ -147,7 +149,7 @@ void dedup_note(struct dedup_name *n, int64_t last)
 // So many entries that the work of a snapshot is small against theirs.
 static bool snapshot_is_due(const struct ox_dedup *d)
 {
-    return d->noted >= OX_MAX((uint64_t)d->topic->shard->config.dedup_entries, (uint64_t)d->order.count);
+    return d->noted >= OX_MAX((uint64_t)d->topic->shard->config.dedup_entries, (uint64_t)ox_map_count(&d->names));
 }
 
 void dedup_schedule(struct ox_dedup *d)
@@ -179,28 +181,33 @@ void ox_dedup_pass(struct ox_topic *t, struct ox_pos pos)
         return;
     d->stored = pos;
     d->noted++;
-    if (d->state == DEDUP_ON && ox_ml_replay_note(&d->replay, t->ml, pos.ledger, d->order.count / NAMES_PER_UPLOAD))
+    if (d->state == DEDUP_ON && ox_ml_replay_note(&d->replay, t->ml, pos.ledger, ox_map_count(&d->names) / NAMES_PER_UPLOAD))
         dedup_snapshot(d);
     dedup_schedule(d);
 }
 
 // ---- snapshots
 
+static void snapshot_add_names(struct ox_list *names, const struct ox_kv *sources, struct ox_kv *kv)
+{
+    OX_LIST_EACH_OF(names, const struct dedup_name, link, n) {
+        char room[OX_DECIMAL_BYTES];
+        if (ox_starts_with(n->name, OX_REPLICATOR_PREFIX) && ox_kv_find(sources, n->name))
+            continue;
+        // A name from message metadata can be any bytes, and a record that is not UTF-8 could not be read back.
+        if (n->stored != DEDUP_NONE && ox_utf8_valid(n->name, strlen(n->name)))
+            ox_kv_add(kv, n->name, ox_decimal(n->stored, room));
+    }
+}
+
 // The few fields of the sources are collected apart, so that none has to be looked for among all names.
-static void snapshot_fill(const struct ox_dedup *d, struct ox_kv *kv)
+static void snapshot_fill(struct ox_dedup *d, struct ox_kv *kv)
 {
     OX_CLEANUP(ox_kv_fini)
     struct ox_kv sources = {0};
     dedup_sources_save(d->topic, &sources);
-    OX_LIST_EACH_OF((struct ox_list *)(uintptr_t)&d->order, const struct dedup_name, link, n) {
-        char number[24];
-        snprintf(number, sizeof number, "%" PRId64, n->stored);
-        if (ox_starts_with(n->name, OX_REPLICATOR_PREFIX) && ox_kv_find(&sources, n->name))
-            continue;
-        // A name from message metadata can be any bytes, and a record that is not UTF-8 could not be read back.
-        if (n->stored != DEDUP_NONE && ox_utf8_valid(n->name, strlen(n->name)))
-            ox_kv_add(kv, n->name, number);
-    }
+    snapshot_add_names(&d->idle, &sources, kv);
+    snapshot_add_names(&d->used, &sources, kv);
     for (size_t i = 0; i < sources.count; i++)
         ox_kv_add(kv, sources.pairs[i].key, sources.pairs[i].value);
 }
@@ -211,8 +218,7 @@ static void snapshot_write(struct ox_dedup *d, struct ox_cursor_ack *ack)
     snapshot_fill(d, &kv);
     d->noted = 0;
     d->replay = (struct ox_ml_replay){0};
-    ox_cursor_mark_delete_with(d->cursor, ack, d->stored, &kv);
-    ox_kv_fini(&kv);
+    ox_cursor_mark_delete_taking(d->cursor, ack, d->stored, &kv);
 }
 
 static void snapshot_done(struct ox_op *op)
@@ -296,12 +302,51 @@ struct ox_dedup *dedup_new(struct ox_topic *t)
 {
     struct ox_dedup *d = ox_malloc(sizeof *d);
     d->topic = t;
-    ox_list_init(&d->order);
+    ox_list_init(&d->idle);
+    ox_list_init(&d->used);
     ox_list_init(&d->sources);
     ox_list_init(&d->waiters);
     ox_timer_init(&d->snapshot_timer, t->shard->loop, snapshot_fire);
     t->producer.dedup = d;
     return d;
+}
+
+struct names_release {
+    struct ox_job job;
+    struct ox_shard *shard;
+    struct ox_map names;
+};
+
+static void release_work(struct ox_job *job)
+{
+    struct ox_map *names = &CONTAINER_OF(job, struct names_release, job)->names;
+    OX_MAP_EACH_OF(names, struct dedup_name, by_name, n) {
+        ox_map_remove(names, &n->by_name);
+        ox_free(n);
+    }
+}
+
+static void release_done(struct ox_op *op)
+{
+    struct names_release *r = CONTAINER_OF(op, struct names_release, job.op);
+    release_work(&r->job); // in case it has not run
+    shard_work_end(r->shard);
+    ox_free(r);
+}
+
+// Frees all names, and leaves the lists dangling.
+static void names_release(struct ox_dedup *d)
+{
+    struct ox_shard *sh = d->topic->shard;
+    struct names_release all = {.job = {.run = release_work, .lane = OX_LANE_POOL}, .shard = sh, .names = d->names};
+    if (ox_map_count(&d->names) <= FREED_ON_LOOP_MAX || sh->state != OX_SHARD_RUNNING) {
+        release_work(&all.job);
+        return;
+    }
+    struct names_release *r = ox_memdup(&all, sizeof all);
+    shard_work_begin(sh);
+    ox_op_init(&r->job.op, sh->loop, release_done, "dedup.release");
+    ox_job_submit(sh->loop, &r->job);
 }
 
 void ox_dedup_free(struct ox_topic *t)
@@ -311,8 +356,7 @@ void ox_dedup_free(struct ox_topic *t)
         return;
     ox_timer_stop(&d->snapshot_timer);
     t->producer.dedup = NULL;
-    OX_LIST_EACH_OF(&d->order, struct dedup_name, link, name)
-        name_free(d, name);
+    names_release(d);
     OX_LIST_DRAIN(&d->sources, struct dedup_source, link, source)
         ox_free(source);
     ox_free(d);

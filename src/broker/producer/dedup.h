@@ -22,7 +22,7 @@ struct dedup_restart {
 // What is known of one producer's name. Referenced by connected producers and sends in flight; without references it goes after a time.
 struct dedup_name {
     struct ox_map_node by_name; // private: in ox_dedup.names
-    struct ox_link link;        // private: in ox_dedup.order, the longest idle first
+    struct ox_link link;        // private: in ox_dedup.idle or .used
     int64_t pushed;             // read-only: highest sequence id that was handed to the log; -1: none
     int64_t stored;             // read-only: highest one that is in the log
     uint32_t refs;              // read-only

@@ -11,7 +11,7 @@
 
 #define DEDUP_STATES(X)                                                    \
     X(OFF)     /* nothing is noted or recognised */                        \
-    X(OPENING) /* the cursor is being opened; what is stored is noted */   \
+    X(OPENING) /* the snapshot is being loaded; what is stored is noted */   \
     X(READING) /* likewise, and the log behind the cursor is being read */ \
     X(ON)      /* duplicates are recognised */                             \
     X(ENDING)  /* the cursor is being removed */
@@ -26,7 +26,8 @@ struct ox_dedup {
     enum dedup_state state;
     bool wanted;              // what the policy says now; followed when the present step is over
     struct ox_map names;      // of struct dedup_name
-    struct ox_list order;     // of them, the longest idle first
+    struct ox_list idle;      // those without references, the longest idle first
+    struct ox_list used;      // the others
     struct ox_list sources;   // of struct dedup_source
     struct ox_cursor *cursor; // NULL: not open
     struct ox_pos stored;     // the newest entry that is noted
@@ -35,6 +36,8 @@ struct ox_dedup {
     struct ox_timer snapshot_timer;
     struct ox_cursor_ack snapshot; // pending while one is being stored
     struct ox_cursor_open open;
+    size_t taken;         // of the snapshot's properties, while it is loaded
+    struct ox_timer pause; // between two slices of them
     struct ox_ml_scan scan;
     struct ox_op remove;
     struct ox_list waiters; // of struct ox_op: those who wait for ON

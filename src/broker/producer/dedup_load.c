@@ -3,13 +3,16 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/text.h"
 #include "broker/format/entry.h"
 #include "broker/producer/dedup_int.h"
 #include "broker/producer/dedup_source.h"
 #include "mledger/checkpoint.h"
+#include "mledger/format/replication.h"
 #include "mledger/format/txn_state.h"
 
 #define AGAIN_NS OX_SEC // after a failure
+#define SLICE_NAMES 4000U // of a snapshot, that are loaded between two polls
 
 // A step is over: the topic may close, or the policy has changed meanwhile.
 static void dedup_rest(struct ox_dedup *d, enum ox_err err)
@@ -87,17 +90,6 @@ static void dedup_read(struct ox_op *op)
 
 static void read_start(struct ox_dedup *d)
 {
-    const struct ox_kv *kv = &d->cursor->position_properties;
-    for (size_t i = 0; i < kv->count; i++) {
-        int64_t last;
-        if (ox_parse_i64(kv->pairs[i].value, INT64_MIN, INT64_MAX, &last) != OX_OK ||
-            dedup_sources_load(d->topic, kv->pairs[i].key, last))
-            continue;
-        struct dedup_name *n = ox_dedup_name(d->topic, kv->pairs[i].key, strlen(kv->pairs[i].key));
-        dedup_note(n, last);
-        ox_dedup_unref(d->topic, n);
-    }
-    dedup_sources_loaded(d->topic);
     struct ox_mledger *ml = d->topic->ml;
     d->scan = (struct ox_ml_scan){.ml = ml, .upto = ml->last, .apply = read_note, .prepare = read_check_topic};
     d->scan.next = ox_ml_next(ml, d->cursor->mark_delete);
@@ -105,6 +97,50 @@ static void read_start(struct ox_dedup *d)
     ox_op_init(&d->scan.read.op, d->topic->shard->loop, dedup_read, "dedup.read");
     dedup_set_state(d, DEDUP_READING, "opened");
     dedup_read(&d->scan.read.op);
+}
+
+// ---- the snapshot
+
+static void snapshot_take(struct ox_dedup *d, const struct ox_kv_pair *pair)
+{
+    int64_t last;
+    if (ox_parse_i64(pair->value, INT64_MIN, INT64_MAX, &last) != OX_OK || dedup_sources_load(d->topic, pair->key, last))
+        return;
+    struct dedup_name *n = ox_dedup_name(d->topic, pair->key, strlen(pair->key));
+    dedup_note(n, last);
+    ox_dedup_unref(d->topic, n);
+}
+
+// A name's id only rises, so sends may be noted between the slices.
+static void snapshot_take_slice(struct ox_timer *pause)
+{
+    struct ox_dedup *d = CONTAINER_OF(pause, struct ox_dedup, pause);
+    enum ox_err err = d->taken ? read_check_topic(&d->scan) : OX_OK;
+    if (err) {
+        dedup_failed(d, err);
+        return;
+    }
+    const struct ox_kv *kv = &d->cursor->position_properties;
+    for (size_t end = OX_MIN(d->taken + SLICE_NAMES, kv->count); d->taken < end; d->taken++)
+        if (!ox_starts_with(kv->pairs[d->taken].key, OX_REPLICATOR_PREFIX))
+            snapshot_take(d, &kv->pairs[d->taken]);
+    if (d->taken < kv->count)
+        ox_timer_start(pause, OX_AFTER_POLL_NS);
+    else
+        read_start(d);
+}
+
+// The fields of the sources belong together, and are taken in one step.
+static void snapshot_load(struct ox_dedup *d)
+{
+    const struct ox_kv *kv = &d->cursor->position_properties;
+    for (size_t i = 0; i < kv->count; i++)
+        if (ox_starts_with(kv->pairs[i].key, OX_REPLICATOR_PREFIX))
+            snapshot_take(d, &kv->pairs[i]);
+    dedup_sources_loaded(d->topic);
+    d->taken = 0;
+    ox_timer_init(&d->pause, d->topic->shard->loop, snapshot_take_slice);
+    snapshot_take_slice(&d->pause);
 }
 
 // ---- the cursor
@@ -117,7 +153,7 @@ static void open_done(struct ox_op *op)
         return;
     }
     d->cursor = d->open.cursor;
-    read_start(d);
+    snapshot_load(d);
 }
 
 static void dedup_begin(struct ox_dedup *d)
@@ -129,7 +165,7 @@ static void dedup_begin(struct ox_dedup *d)
     dedup_set_state(d, DEDUP_OPENING, "wanted");
     d->cursor = ox_cursor_find(t->ml, OX_DEDUP_CURSOR);
     if (d->cursor) {
-        read_start(d);
+        snapshot_load(d);
         return;
     }
     ox_op_init(&d->open.op, t->shard->loop, open_done, "dedup.cursor");

@@ -4,7 +4,7 @@
 
 #include "broker/core/topic_int.h"
 #include "broker/fixture.h"
-#include "broker/producer/dedup.h"
+#include "broker/producer/dedup_int.h"
 #include "broker/producer/producer_int.h"
 #include "mledger/cursor.h"
 #include "wire/message_build.h"
@@ -572,6 +572,68 @@ static void test_a_producer_for_each_request_displaces_nobody(void **state)
     rig_fini(&r);
 }
 
+// Stores a snapshot in which name n has the id n, and starts the broker again.
+static void restart_with_names(struct rig *r, size_t count)
+{
+    struct ox_topic *t = rig_topic(r, "t");
+    for (size_t i = 0; i < count; i++) {
+        char name[24];
+        struct dedup_name *n = ox_dedup_name(t, name, (size_t)snprintf(name, sizeof name, "%zu", i));
+        dedup_note(n, (int64_t)i);
+        ox_dedup_unref(t, n);
+    }
+    assert_int_not_equal(visit(r, t, "other"), -2);
+    t->producer.dedup->noted++;
+    ox_topic_put(t);
+    rig_restart(r);
+}
+
+static size_t names_loaded(const struct rig *r)
+{
+    const struct ox_topic *t = CONTAINER_OR_NULL(ox_map_first(&r->shard.topics), struct ox_topic, by_name);
+    return t && t->producer.dedup ? ox_map_count(&t->producer.dedup->names) : 0;
+}
+
+// Starts a load, and returns the most names that it takes between two polls until it has so many.
+static size_t load_names(struct rig *r, struct ox_topic_get *get, size_t count)
+{
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name name;
+    assert_int_equal(ox_topic_name_parse(&name, "t"), OX_OK);
+    *get = (struct ox_topic_get){0};
+    rig_op(r, &get->op);
+    ox_topic_get(&r->shard, get, &name);
+    size_t most = 0;
+    for (size_t before; (before = names_loaded(r)) < count; most = OX_MAX(most, names_loaded(r) - before))
+        assert_true(ox_sim_step(r->sim));
+    return most;
+}
+
+static void test_a_snapshot_is_loaded_in_slices(void **)
+{
+    struct rig r;
+    struct ox_topic_get get;
+    dedup_rig(&r);
+    for (size_t count = 6000; count <= 18000; count += 12000) {
+        restart_with_names(&r, count);
+        load_names(&r, &get, 1);
+        ox_sim_node_crash(r.node, OX_SIM_CRASH_PROCESS); // between two slices
+        if (rig_wait(&r, &get.op) == OX_OK)
+            ox_topic_put(get.topic);
+        rig_settle(&r);
+        rig_restart(&r);
+        assert_in_range(load_names(&r, &get, count), 1, 4100);
+        assert_int_equal(rig_wait(&r, &get.op), OX_OK);
+        assert_int_equal(visit(&r, get.topic, "5999"), 5999);
+        struct ox_op unload;
+        rig_op(&r, &unload);
+        ox_topic_unload(&r.shard, &unload, get.topic->name.full);
+        assert_int_equal(rig_wait(&r, &unload), OX_OK);
+        ox_topic_put(get.topic);
+    }
+    rig_fini(&r);
+}
+
 static bool dedup_cursor_fails(const char *path)
 {
     return strstr(path, OX_DEDUP_CURSOR) != NULL;
@@ -615,6 +677,7 @@ int main(void)
         cmocka_unit_test(test_replicated_messages_count_by_their_own_producer),
         cmocka_unit_test(test_names_beyond_the_limit_are_refused_until_others_are_idle),
         cmocka_unit_test(test_a_producer_for_each_request_displaces_nobody),
+        cmocka_unit_test(test_a_snapshot_is_loaded_in_slices),
         cmocka_unit_test(test_producers_are_put_off_until_it_has_begun),
     };
     return cmocka_run_group_tests_name("dedup", tests, NULL, NULL);
