@@ -43,7 +43,7 @@ from tls_broker import ROOT_TOKEN, TlsBroker
 
 DIALERS = 50
 WARMUP_SECONDS = 2  # of Bench.publish
-BATCHES_IN_FLIGHT = 5  # of each producer of the part production
+BATCHES_IN_FLIGHT = 20  # of each producer of the part production
 
 
 class SecureBench(Bench):
