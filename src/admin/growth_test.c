@@ -7,6 +7,7 @@
 #include "admin/http/http.h"
 #include "base/encoding/json.h"
 #include "base/text.h"
+#include "broker/subscription/subscription_admin.h"
 #include "broker/undo/undo.h"
 #include "client/http/call.h"
 #include "kafka/fixture.h"
@@ -14,6 +15,7 @@
 
 #define FEW 300
 #define MANY 1500
+#define TRIP_NS (10 * OX_MS)
 
 static size_t json_allocations;
 
@@ -308,6 +310,65 @@ static void test_open_transactions_are_listed_in_slices(void **state)
     assert_in_range(transactions_peak(*state, FEW, MANY), 1, 2 * few);
 }
 
+static void delay_call(struct ox_meta_memory_faults *, bool, const char *, struct ox_meta_fault *fault)
+{
+    fault->after_ns = TRIP_NS;
+}
+
+// How many metadata calls in series a POST to the namespace takes.
+static size_t namespace_trips(struct scene *t, const char *path)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *url = ox_asprintf("http://broker:8080/admin/v2/namespaces/public/default/%s", path);
+    OX_CLEANUP(ox_http_call_fini)
+    struct ox_http_call call = {};
+    uint64_t began_ns = ox_sim_now(t->w.rig.sim);
+    t->w.rig.meta_faults.choose = delay_call;
+    rig_op(&t->w.rig, &call.op);
+    ox_http_call(ox_sim_net(t->w.rig.node), &call, "POST", url, NULL);
+    assert_int_equal(rig_wait(&t->w.rig, &call.op), OX_OK);
+    assert_int_equal(call.status, HTTP_NO_CONTENT);
+    t->w.rig.meta_faults.choose = count_listing;
+    return (ox_sim_now(t->w.rig.sim) - began_ns) / TRIP_NS;
+}
+
+static void backlog_add(struct rig *r, size_t count, size_t partition)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *name = ox_asprintf("t%zu-partition-%zu", count, partition);
+    struct ox_topic *topic = rig_topic(r, name);
+    struct ox_subscription_create create = {.name = "s", .from = OX_POS_EARLIEST};
+    rig_op(r, &create.op);
+    ox_subscription_create(topic, &create);
+    assert_int_equal(rig_wait(r, &create.op), OX_OK);
+    struct rig_producer producer;
+    assert_int_equal(rig_produce(r, &producer, topic, NULL, false), OX_OK);
+    rig_send(&producer, 0, "m");
+    ox_sim_run_for(r->sim, TRIP_NS);
+    ox_producer_close(producer.producer);
+    ox_topic_put(topic);
+}
+
+// The partitions of one topic compete for the entry in the undo list.
+static void test_a_namespace_clears_and_unsubscribes_its_topics_side_by_side(void **state)
+{
+    struct scene *t = *state;
+    struct rig *r = &t->w.rig;
+    for (size_t count = FEW / 2; count <= FEW; count *= 2) {
+        for (size_t i = 0; i < count; i++)
+            backlog_add(r, count, i);
+        assert_in_range(namespace_trips(t, "clearBacklog"), 1, count / 2);
+        OX_MAP_EACH_OF(&r->shard.topics, struct ox_topic, by_name, topic) {
+            const struct ox_subscription *sub = ox_subscription_find(topic, "s");
+            assert_true(!sub || ox_cursor_backlog(sub->cursor) == 0);
+        }
+        scene_get(t, "/admin/v2/undo?all=true");
+        assert_int_equal(ox_json_int(json_array_get(json_object_get(t->answer, "entries"), 0), "records"), count);
+        assert_in_range(namespace_trips(t, "unsubscribe/s"), 1, count / 2);
+        assert_int_equal(r->shard.subscriptions_count.value, 0);
+    }
+}
+
 #define SCENE_TEST(test) cmocka_unit_test_setup_teardown(test, scene_setup, scene_teardown)
 
 int main(void)
@@ -322,6 +383,7 @@ int main(void)
         SCENE_TEST(test_the_undo_list_of_one_topic_reads_no_other_entries),
         SCENE_TEST(test_an_entry_is_found_after_a_restore_has_renamed_its_topic),
         SCENE_TEST(test_open_transactions_are_listed_in_slices),
+        SCENE_TEST(test_a_namespace_clears_and_unsubscribes_its_topics_side_by_side),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

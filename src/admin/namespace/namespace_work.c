@@ -1,4 +1,4 @@
-// namespace_work.c - what is done to all topics of a namespace, or of one of its bundles, one after the other: unloading, clearing backlogs, unsubscribing.
+// namespace_work.c - what is done to all topics of a namespace, or of one of its bundles, in batches: unloading, clearing backlogs, unsubscribing.
 #include <string.h>
 
 #include "admin/cluster/ownership.h"
@@ -16,13 +16,27 @@
 
 #define WORK_NAMES_A_TURN 512
 
-struct ns_work;
+struct topic_work;
 
 // What is done to a topic that is there. Static.
 struct ns_verb {
     const char *name;
-    bool loaded;                       // only topics that are loaded are of interest
-    ox_step (*run)(struct ns_work *w); // on w->topic
+    bool loaded;                          // only topics that are loaded are of interest
+    ox_step (*run)(struct topic_work *t); // on t->topic
+};
+
+// The topics of a batch run side by side, so that they share the syncs of the stores.
+struct topic_work {
+    struct ox_op op;
+    struct ns_work *whole;
+    struct ox_topic_name name;
+    struct ox_topic *topic; // held
+    struct ox_topic_get get;
+    struct ox_topic_expire expire;
+    struct ox_unsubscribe unsubscribe;
+    json_t *positions; // in `topic` before the verb, for the audit line; or NULL
+    struct ox_op unload;
+    struct ox_seq seq;
 };
 
 struct ns_work {
@@ -30,51 +44,69 @@ struct ns_work {
     const struct ns_verb *verb;
     struct ox_bundle range; // of the bundle
     char *subscription;     // may be NULL
-    size_t at, worked_on;
-    struct ox_topic *topic; // held
+    char *refusal;          // the first topic's that has refused, or NULL
+    size_t at;
     struct ox_topics_list list;
-    struct ox_topic_get get;
-    struct ox_topic_expire expire;
-    struct ox_unsubscribe unsubscribe;
-    json_t *positions; // in `topic` before the verb, for the audit line; or NULL
-    struct ox_op op;
+    struct topic_work batch[ADMIN_TOPICS_A_TURN];
     struct ox_seq seq;
 };
 
-static ox_step work_next(struct ox_seq *s);
+// ---- one topic
+
+static struct topic_work *topic_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct topic_work, seq);
+}
+
+// A topic or a subscription that has gone meanwhile, or never was on this topic, is nothing to complain about.
+static ox_step topic_ran(struct ox_seq *s)
+{
+    struct topic_work *t = topic_of(s);
+    struct ns_work *w = t->whole;
+    enum ox_err err = s->err;
+    w->request->has_changed |= !err || err == OX_E_UNKNOWN_OUTCOME; // the answer may be another topic's refusal
+    if (t->positions && !err)
+        ox_audit_note(admin_values(w->request), NULL, t->name.full, json_incref(t->positions),
+                      ox_subscription_positions(t->topic, w->subscription));
+    bool is_absent = err == OX_E_SUBSCRIPTION_NOT_FOUND || err == OX_E_TOPIC_NOT_FOUND || err == OX_E_UNSUPPORTED;
+    return OX_FINISH(s, is_absent ? OX_OK : err);
+}
+
+static ox_step topic_got(struct ox_seq *s)
+{
+    struct topic_work *t = topic_of(s);
+    const struct ns_work *w = t->whole;
+    if (s->err)
+        return OX_FINISH(s, s->err == OX_E_TOPIC_NOT_FOUND ? OX_OK : s->err);
+    t->topic = t->get.topic;
+    t->positions = admin_values(w->request) && !w->verb->loaded ? ox_subscription_positions(t->topic, w->subscription) : NULL;
+    return w->verb->run(t);
+}
+
+static ox_step topic_load(struct ox_seq *s)
+{
+    struct topic_work *t = topic_of(s);
+    ox_seq_bind(s, &t->get.op, "topic.get");
+    ox_topic_get(t->whole->request->admin->shard, &t->get, &t->name);
+    return OX_WAIT(s, topic_got);
+}
+
+static void topic_done(struct ox_seq *s)
+{
+    struct topic_work *t = topic_of(s);
+    if (t->topic)
+        ox_topic_put(t->topic);
+    json_decref(t->positions);
+    ox_topic_name_fini(&t->name);
+}
+
+// ---- all of them
+
+static ox_step work_batch(struct ox_seq *s);
 
 static struct ns_work *work_of(struct ox_seq *s)
 {
     return CONTAINER_OF(s, struct ns_work, seq);
-}
-
-// A topic or a subscription that has gone meanwhile, or never was on this topic, is nothing to complain about.
-static ox_step work_ran(struct ox_seq *s)
-{
-    struct ns_work *w = work_of(s);
-    enum ox_err err = s->err;
-    w->request->has_changed |= !err;
-    if (w->positions && !err)
-        ox_audit_note(admin_values(w->request), NULL, w->topic->name.full, json_incref(w->positions),
-                      ox_subscription_positions(w->topic, w->subscription));
-    ox_topic_put(w->topic);
-    w->topic = NULL;
-    if (err && err != OX_E_SUBSCRIPTION_NOT_FOUND && err != OX_E_TOPIC_NOT_FOUND && err != OX_E_UNSUPPORTED)
-        return OX_FINISH(s, err);
-    return OX_GOTO(s, work_next);
-}
-
-static ox_step work_got(struct ox_seq *s)
-{
-    struct ns_work *w = work_of(s);
-    if (s->err == OX_E_TOPIC_NOT_FOUND)
-        return OX_GOTO(s, work_next);
-    if (s->err)
-        return OX_FINISH(s, s->err);
-    w->topic = w->get.topic;
-    json_decref(w->positions);
-    w->positions = admin_values(w->request) && !w->verb->loaded ? ox_subscription_positions(w->topic, w->subscription) : NULL;
-    return w->verb->run(w);
 }
 
 static bool work_wants(const struct ns_work *w, const struct ox_topic_name *name)
@@ -83,29 +115,30 @@ static bool work_wants(const struct ns_work *w, const struct ox_topic_name *name
            (!w->verb->loaded || ox_topic_find(w->request->admin->shard, name->full));
 }
 
-// Looks for the next topic that is to be worked on.
-static ox_step work_go(struct ox_seq *s)
+static ox_step work_batch_done(struct ox_seq *s)
 {
     struct ns_work *w = work_of(s);
-    for (size_t looked = 0; w->at < w->list.count; looked++) {
-        if (looked == WORK_NAMES_A_TURN)
-            return OX_SLEEP(s, ADMIN_PAUSE_NS, work_go);
+    if (s->err || w->refusal || w->at == w->list.count)
+        return OX_FINISH(s, s->err);
+    return OX_SLEEP(s, ADMIN_PAUSE_NS, work_batch);
+}
+
+static ox_step work_batch(struct ox_seq *s)
+{
+    struct ns_work *w = work_of(s);
+    size_t end = OX_MIN(w->at + WORK_NAMES_A_TURN, w->list.count);
+    for (size_t count = 0; w->at < end && count < OX_COUNT(w->batch);) {
         OX_CLEANUP(ox_topic_name_fini)
         struct ox_topic_name name = {0};
         if (ox_topic_name_parse(&name, w->list.names[w->at++]) != OX_OK || !work_wants(w, &name))
             continue;
-        memset(&w->get, 0, sizeof w->get);
-        ox_seq_bind(s, &w->get.op, "topic.get");
-        ox_topic_get(w->request->admin->shard, &w->get, &name);
-        return OX_WAIT(s, work_got);
+        struct topic_work *t = &w->batch[count++];
+        *t = (struct topic_work){.whole = w};
+        ox_topic_name_copy(&t->name, &name);
+        ox_seq_fork(s, &t->op, w->verb->name);
+        ox_seq_start_op(&t->seq, s->loop, &t->op, w->verb->name, topic_load, topic_done);
     }
-    return OX_FINISH(s, OX_OK);
-}
-
-static ox_step work_next(struct ox_seq *s)
-{
-    struct ns_work *w = work_of(s);
-    return ++w->worked_on % ADMIN_TOPICS_A_TURN ? OX_GOTO(s, work_go) : OX_SLEEP(s, ADMIN_PAUSE_NS, work_go);
+    return OX_JOIN(s, work_batch_done);
 }
 
 static ox_step work_list(struct ox_seq *s)
@@ -114,63 +147,62 @@ static ox_step work_list(struct ox_seq *s)
     w->list.mode = OX_TOPICS_ALL;
     ox_seq_bind(s, &w->list.op, "topics.list");
     ox_topics_list(w->request->admin->shard, &w->list, w->request->ns);
-    return OX_THEN(s, work_next);
+    return OX_THEN(s, work_batch);
 }
 
+// An error goes before a refusal, because its outcome may be unknown.
 static void work_done(struct ox_seq *s, enum ox_err err)
 {
     struct ns_work *w = work_of(s);
-    if (!w->unsubscribe.why[0]) // otherwise unsubscribe_ran has answered
+    if (w->refusal && !err)
+        admin_fail(w->request, HTTP_PRECONDITION_FAILED, "%s", w->refusal);
+    else
         admin_done(w->request, err, w->request->ns, NULL);
     ox_topics_list_fini(&w->list);
-    json_decref(w->positions);
+    ox_free(w->refusal);
     ox_free(w->subscription);
     ox_free(w);
 }
 
 // ---- verbs
 
-static ox_step unload_run(struct ns_work *w)
+static ox_step unload_run(struct topic_work *t)
 {
-    ox_seq_bind(&w->seq, &w->op, "topic.unload");
-    ox_topic_unload(w->request->admin->shard, &w->op, w->topic->name.full);
-    return OX_WAIT(&w->seq, work_ran);
+    ox_seq_bind(&t->seq, &t->unload, "topic.unload");
+    ox_topic_unload(t->topic->shard, &t->unload, t->name.full);
+    return OX_WAIT(&t->seq, topic_ran);
 }
 
-static ox_step clear_run(struct ns_work *w)
+static ox_step clear_run(struct topic_work *t)
 {
-    memset(&w->expire, 0, sizeof w->expire);
-    w->expire.subscription = w->subscription;
-    w->expire.who = admin_who(w->request);
-    w->expire.durable = true;
-    w->expire.before_ms = UINT64_MAX;
-    ox_seq_bind(&w->seq, &w->expire.op, "topic.expire");
-    ox_topic_expire(w->topic, &w->expire);
-    return OX_WAIT(&w->seq, work_ran);
+    t->expire.subscription = t->whole->subscription;
+    t->expire.who = admin_who(t->whole->request);
+    t->expire.durable = true;
+    t->expire.before_ms = UINT64_MAX;
+    ox_seq_bind(&t->seq, &t->expire.op, "topic.expire");
+    ox_topic_expire(t->topic, &t->expire);
+    return OX_WAIT(&t->seq, topic_ran);
 }
 
 static ox_step unsubscribe_ran(struct ox_seq *s)
 {
-    struct ns_work *w = work_of(s);
-    if (!w->unsubscribe.why[0])
-        return work_ran(s);
-    admin_fail(w->request, HTTP_PRECONDITION_FAILED, "%s: %s", w->topic->name.full, w->unsubscribe.why);
-    ox_topic_put(w->topic);
+    struct topic_work *t = topic_of(s);
+    if (!t->unsubscribe.why[0])
+        return topic_ran(s);
+    if (!t->whole->refusal)
+        t->whole->refusal = ox_asprintf("%s: %s", t->name.full, t->unsubscribe.why);
     return OX_FINISH(s, OX_OK);
 }
 
-static ox_step unsubscribe_run(struct ns_work *w)
+static ox_step unsubscribe_run(struct topic_work *t)
 {
-    struct ox_subscription *sub = ox_subscription_find(w->topic, w->subscription);
-    if (!sub) {
-        w->seq.err = OX_E_SUBSCRIPTION_NOT_FOUND;
-        return OX_GOTO(&w->seq, work_ran);
-    }
-    memset(&w->unsubscribe, 0, sizeof w->unsubscribe);
-    w->unsubscribe.who = admin_who(w->request);
-    ox_seq_bind(&w->seq, &w->unsubscribe.op, "subscription.remove");
-    ox_subscription_unsubscribe(sub, &w->unsubscribe, NULL);
-    return OX_WAIT(&w->seq, unsubscribe_ran);
+    struct ox_subscription *sub = ox_subscription_find(t->topic, t->whole->subscription);
+    if (!sub)
+        return OX_FINISH(&t->seq, OX_OK);
+    t->unsubscribe.who = admin_who(t->whole->request);
+    ox_seq_bind(&t->seq, &t->unsubscribe.op, "subscription.remove");
+    ox_subscription_unsubscribe(sub, &t->unsubscribe, NULL);
+    return OX_WAIT(&t->seq, unsubscribe_ran);
 }
 
 static const struct ns_verb unload = {"admin.namespace.unload", true, unload_run};
