@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "broker/deletion/limit.h"
 #include "broker/model/internal_topic.h"
+#include "broker/undo/undo_int.h"
 #include "io/age.h"
 #include "metastore/update.h"
 #include "mledger/format/routine.h"
@@ -562,28 +563,48 @@ bool ox_limits_of_entry(const struct ox_undo_entry *entry, enum ox_limit limit, 
 
 // ---- authors
 
-struct author {
+// One write of the authors. A broker has one under way, because several would only defeat each other.
+struct authors {
     struct ox_meta_update update;
-    struct ox_op *op;
-    json_t *note;
+    struct ox_undo *undo;
+    json_t *notes;
+    struct ox_list waiters; // of struct ox_op
+    struct authors *next;   // collects the notes that arrive meanwhile, or NULL
 };
 
-static enum ox_err author_add(struct ox_meta_update *u)
+static enum ox_err authors_add(struct ox_meta_update *u)
 {
     json_auto_t *stored = ox_json_parse(u->value);
     json_auto_t *authors = json_is_array(stored) ? json_incref(stored) : json_array();
-    json_array_append(authors, CONTAINER_OF(u, struct author, update)->note);
+    json_array_extend(authors, CONTAINER_OF(u, struct authors, update)->notes);
     while (json_array_size(authors) > AUTHORS_MAX)
         json_array_remove(authors, 0);
     return ox_meta_update_put(u, ox_json_encode(authors, 0));
 }
 
-static void author_noted(struct ox_op *op)
+static void authors_write(struct ox_undo *undo, struct authors *a)
 {
-    struct author *a = CONTAINER_OF(op, struct author, update.op);
-    ox_op_finish(a->op, OX_OK);
-    json_decref(a->note);
+    undo->authors = a;
+    if (a)
+        ox_meta_update(undo->shard->meta, &a->update, OX_UNDO_AUTHORS_PATH, authors_add);
+}
+
+static void authors_written(struct ox_op *op)
+{
+    struct authors *a = CONTAINER_OF(op, struct authors, update.op);
+    ox_op_finish_all(&a->waiters, OX_OK);
+    authors_write(a->undo, a->next);
+    json_decref(a->notes);
     ox_free(a);
+}
+
+static struct authors *authors_new(struct ox_undo *undo)
+{
+    struct authors *a = ox_malloc(sizeof *a);
+    *a = (struct authors){.update.attempts_max = AUTHOR_ATTEMPTS_MAX, .undo = undo, .notes = json_array()};
+    ox_list_init(&a->waiters);
+    ox_op_init(&a->update.op, undo->shard->loop, authors_written, "undo.limits.author");
+    return a;
 }
 
 void ox_limits_note_author(struct ox_shard *sh, struct ox_op *op, const char *scope, unsigned limits, const char *who)
@@ -592,13 +613,17 @@ void ox_limits_note_author(struct ox_shard *sh, struct ox_op *op, const char *sc
         ox_op_complete(op, OX_OK);
         return;
     }
-    struct author *a = ox_malloc(sizeof *a);
-    *a = (struct author){.update.attempts_max = AUTHOR_ATTEMPTS_MAX, .op = op};
-    a->note = json_pack("{s:o, s:I, s:o, s:I}", "scope", ox_json_string(scope), "limits", (json_int_t)limits, "who",
-                        ox_json_string(who), "at", (json_int_t)ox_age_stamp_ms(sh->loop));
+    struct authors *running = sh->undo->authors;
+    struct authors *a = running && running->next ? running->next : authors_new(sh->undo);
+    json_array_append_new(a->notes,
+                          json_pack("{s:o, s:I, s:o, s:I}", "scope", ox_json_string(scope), "limits", (json_int_t)limits,
+                                    "who", ox_json_string(who), "at", (json_int_t)ox_age_stamp_ms(sh->loop)));
     ox_op_begin(op);
-    ox_op_init(&a->update.op, sh->loop, author_noted, "undo.limits.author");
-    ox_meta_update(sh->meta, &a->update, OX_UNDO_AUTHORS_PATH, author_add);
+    ox_list_push_back(&a->waiters, &op->link);
+    if (running)
+        running->next = a;
+    else
+        authors_write(sh->undo, a);
 }
 
 // ---- hooks

@@ -36,6 +36,8 @@ struct ox_undo {
     json_t *sizes;   // by id: the sums of the parts of large deleted topics (list.c)
     json_t *names;   // by id: the original topic, a zero byte and the subject, for lists with a filter (list.c)
 
+    struct authors *authors; // the write of OX_UNDO_AUTHORS_PATH that is under way, or NULL (limits.c)
+
     // The review, which only the leader runs.
     struct ox_shard_listener listener;
     struct subtree entries;

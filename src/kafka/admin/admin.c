@@ -136,7 +136,7 @@ ox_step kafka_admin_refresh(struct ox_seq *s)
     return s->err ? OX_FINISH(s, s->err) : admin_read(job, admin_refreshed);
 }
 
-static void admin_release_policies(struct ox_kafka_each *each)
+void kafka_admin_release_policies(struct ox_kafka_each *each)
 {
     struct topic_job *job = CONTAINER_OF(each, struct topic_job, each);
     if (job->policies.scope)
@@ -148,7 +148,8 @@ ox_step kafka_admin_read_policies(struct topic_job *job, ox_step_fn next)
     if (job->has_policies)
         return OX_GOTO(&job->each.seq, next);
     job->has_policies = true;
-    job->each.release = admin_release_policies;
+    if (!job->each.release)
+        job->each.release = kafka_admin_release_policies;
     ox_seq_bind(&job->each.seq, &job->policies.op, "kafka.policies");
     scope_get(job->each.r->server->shard, &job->policies, OX_KAFKA_NAMESPACE);
     return OX_WAIT(&job->each.seq, next);

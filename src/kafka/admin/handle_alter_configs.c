@@ -13,17 +13,23 @@
 #define REPEATED_CONFIG "Error due to duplicate config keys"
 #define GROUPS_AT_ONCE 10000u // in one change of their metadata node
 
-struct alteration {
-    struct topic_job job;
+// What the items of a request share.
+struct alterations {
     struct oxk_incremental_alter_configs_request request;
-    const struct oxk_incremental_alter_configs_request_resource *resource;
     const bool *duplicate;
     bool replace;
-    struct ox_kafka_topic_configure configure;
     struct item_result *results;         // of each resource
     struct ox_group_configs_edit groups; // collects changes, because each write costs as much as all groups' configs
     size_t groups_from;                  // the first resource among them
     json_t *author;                      // of those changes, or NULL
+};
+
+// Topics overlap. Any other resource makes the next one wait.
+struct alteration {
+    struct topic_job job;
+    struct alterations *all;
+    const struct oxk_incremental_alter_configs_request_resource *resource;
+    struct ox_kafka_topic_configure configure;
 };
 
 // What makes the list of edits itself invalid, or NULL.
@@ -125,7 +131,7 @@ static bool alteration_edit(struct ox_kafka_topic_configure *configure, struct o
     ox_kv_copy(&before, configs);
     bool valid = true;
     const struct ox_kafka *k = a->job.each.r->server;
-    for (size_t i = 0; a->replace && i < OX_KAFKA_CONFIGS; i++)
+    for (size_t i = 0; a->all->replace && i < OX_KAFKA_CONFIGS; i++)
         if (!ox_kafka_configs[i].is_own) // a tool that replaces all configs may know only Kafka's
             ox_kafka_topic_reset(k, &configure->topic, ox_kafka_configs[i].name);
     for (size_t i = 0; i < a->resource->n_configs && valid; i++) {
@@ -142,7 +148,7 @@ static bool alteration_edit(struct ox_kafka_topic_configure *configure, struct o
         return false; // storing no configs would still make a Pulsar topic count as used by Kafka clients
     valid = valid && ox_kafka_validation_check(k->shard, configs, &before, &why);
     if (valid && ox_kafka_configs_check(configs, &before, ox_kafka_topic_has_cold_storage(k, configure->name), &why))
-        return alteration_suits_mirror(a, &before, configs) && alteration_suits_policies(a) && !a->request.validate_only;
+        return alteration_suits_mirror(a, &before, configs) && alteration_suits_policies(a) && !a->all->request.validate_only;
     a->job.refusal = (struct item_result){OX_KAFKA_INVALID_CONFIG, ox_kafka_strdup(a->job.each.r, why.data)};
     return false;
 }
@@ -191,7 +197,7 @@ static bool alteration_may_write_letters(struct alteration *a, const char *group
 {
     struct ox_kafka_request *r = a->job.each.r;
     const char *topic = ox_json_text(changes, ox_group_config_name(OX_GROUP_LETTERS_TOPIC));
-    if (!a->replace && !json_object_get(changes, ox_group_config_name(OX_GROUP_LETTERS_TOPIC)))
+    if (!a->all->replace && !json_object_get(changes, ox_group_config_name(OX_GROUP_LETTERS_TOPIC)))
         topic = ox_group_letters(r->server, group).topic;
     return !ox_group_changes_want_letters(changes) || !topic || !*topic ||
            ox_kafka_may(r, OX_ACL_WRITE, OX_ACL_TOPIC, topic);
@@ -204,7 +210,7 @@ static ox_step alteration_of_group(struct alteration *a)
     const char *group = a->resource->resource_name, *wrong = alteration_check(a);
     if (ox_kafka_permit(r, OX_ACL_GROUP, group))
         return kafka_admin_refuse(&a->job, OX_KAFKA_GROUP_AUTHORIZATION_FAILED, NULL);
-    if (wrong || !*group || a->duplicate[a->job.each.at])
+    if (wrong || !*group || a->all->duplicate[a->job.each.at])
         return kafka_admin_refuse(&a->job, OX_KAFKA_INVALID_REQUEST, wrong ? wrong : "Name each group, and only once.");
     json_auto_t *changes = json_object();
     for (size_t i = 0; i < a->resource->n_configs; i++) {
@@ -216,16 +222,16 @@ static ox_step alteration_of_group(struct alteration *a)
         json_object_set_new_nocheck(changes, edit->name,
                                     ox_json_string(edit->config_operation == OX_KAFKA_EDIT_SET ? edit->value : NULL));
     }
-    if (!ox_group_configs_check(r->server, &a->groups, group, changes))
-        return kafka_admin_refuse(&a->job, OX_KAFKA_INVALID_CONFIG, ox_kafka_strdup(r, a->groups.why));
+    if (!ox_group_configs_check(r->server, &a->all->groups, group, changes))
+        return kafka_admin_refuse(&a->job, OX_KAFKA_INVALID_CONFIG, ox_kafka_strdup(r, a->all->groups.why));
     if (!alteration_may_write_letters(a, group, changes))
         return kafka_admin_refuse(&a->job, OX_KAFKA_TOPIC_AUTHORIZATION_FAILED,
                                   "Configuring dead letters needs the permission WRITE on the dead-letter topic.");
-    if (!a->groups.changes) {
-        a->groups.changes = json_object();
-        a->groups_from = a->job.each.at;
+    if (!a->all->groups.changes) {
+        a->all->groups.changes = json_object();
+        a->all->groups_from = a->job.each.at;
     }
-    json_object_set(a->groups.changes, group, changes);
+    json_object_set(a->all->groups.changes, group, changes);
     return OX_FINISH(&a->job.each.seq, OX_OK);
 }
 
@@ -236,20 +242,20 @@ static ox_step alteration_groups_stored(struct ox_seq *s)
     struct alteration *a = ox_kafka_each_state(s);
     struct ox_kafka_request *r = a->job.each.r;
     struct item_result result = {s->err == OX_E_TOO_BIG ? OX_KAFKA_POLICY_VIOLATION : kafka_admin_result(r, "", s->err).code,
-                                 ox_kafka_strdup(r, a->groups.why)};
-    for (size_t i = a->groups_from; i < a->job.each.at; i++) {
-        const char *group = a->request.resources[i].resource_name;
-        if (a->request.resources[i].resource_type != RESOURCE_GROUP || a->results[i].code)
+                                 ox_kafka_strdup(r, a->all->groups.why)};
+    for (size_t i = a->all->groups_from; i < a->job.each.at; i++) {
+        const char *group = a->all->request.resources[i].resource_name;
+        if (a->all->request.resources[i].resource_type != RESOURCE_GROUP || a->all->results[i].code)
             continue;
         if (result.code)
-            a->results[i] = result;
+            a->all->results[i] = result;
         else
-            ox_group_configs_audit(&a->groups, group, &a->job.values);
+            ox_group_configs_audit(&a->all->groups, group, &a->job.values);
         kafka_admin_audit(&a->job, group, (int16_t)result.code);
     }
-    json_decref(a->groups.changes);
-    json_decref(a->groups.replaced);
-    a->groups = (struct ox_group_configs_edit){0};
+    json_decref(a->all->groups.changes);
+    json_decref(a->all->groups.replaced);
+    a->all->groups = (struct ox_group_configs_edit){0};
     s->err = OX_OK;
     return OX_GOTO(s, alteration_begin);
 }
@@ -257,17 +263,17 @@ static ox_step alteration_groups_stored(struct ox_seq *s)
 static ox_step alteration_store_groups(struct alteration *a)
 {
     const struct ox_principal *who = a->job.each.r->who;
-    if (who->role && !a->author)
-        a->author = ox_kafka_viewer_encode(who);
-    if (who->role && !a->author)
-        a->author = json_object(); // it has no permissions
-    a->groups = (struct ox_group_configs_edit){.changes = a->groups.changes,
-                                               .author = a->author,
-                                               .replace = a->replace,
-                                               .validate_only = a->request.validate_only,
-                                               .replaced = json_object()};
-    ox_seq_bind(&a->job.each.seq, &a->groups.op, "kafka.group.configure");
-    ox_group_configs_edit(a->job.each.r->server, &a->groups);
+    if (who->role && !a->all->author)
+        a->all->author = ox_kafka_viewer_encode(who);
+    if (who->role && !a->all->author)
+        a->all->author = json_object(); // it has no permissions
+    a->all->groups = (struct ox_group_configs_edit){.changes = a->all->groups.changes,
+                                                    .author = a->all->author,
+                                                    .replace = a->all->replace,
+                                                    .validate_only = a->all->request.validate_only,
+                                                    .replaced = json_object()};
+    ox_seq_bind(&a->job.each.seq, &a->all->groups.op, "kafka.group.configure");
+    ox_group_configs_edit(a->job.each.r->server, &a->all->groups);
     return OX_WAIT(&a->job.each.seq, alteration_groups_stored);
 }
 
@@ -286,12 +292,13 @@ static const char *resource_refusal(int8_t type)
 static ox_step alteration_begin(struct ox_seq *s)
 {
     struct alteration *a = ox_kafka_each_state(s);
-    bool is_last = a->job.each.at == a->request.n_resources;
-    if (a->groups.changes && (is_last || json_object_size(a->groups.changes) == GROUPS_AT_ONCE))
+    a->all = ((struct alteration *)a->job.each.r->state)->all;
+    bool is_last = a->job.each.at == a->all->request.n_resources;
+    if (a->all->groups.changes && (is_last || json_object_size(a->all->groups.changes) == GROUPS_AT_ONCE))
         return alteration_store_groups(a);
     if (is_last)
         return OX_FINISH(s, OX_OK);
-    a->resource = &a->request.resources[a->job.each.at];
+    a->resource = &a->all->request.resources[a->job.each.at];
     if (a->resource->resource_type == RESOURCE_GROUP)
         return alteration_of_group(a);
     if (a->resource->resource_type != RESOURCE_TOPIC && ox_kafka_permit(a->job.each.r, OX_ACL_CLUSTER, NULL))
@@ -303,29 +310,30 @@ static ox_step alteration_begin(struct ox_seq *s)
         wrong = "Name a topic. The defaults of all topics are the settings that start with kafkaLog.";
     if (wrong)
         return kafka_admin_refuse(&a->job, OX_KAFKA_INVALID_REQUEST, wrong);
-    return kafka_admin_begin(&a->job, a->resource->resource_name, a->duplicate[a->job.each.at], alteration_read_policies);
+    a->job.weight = 1;
+    return kafka_admin_begin(&a->job, a->resource->resource_name, a->all->duplicate[a->job.each.at], alteration_read_policies);
 }
 
 static void alteration_end(struct ox_kafka_each *each, enum ox_err err)
 {
-    struct alteration *a = each->r->state;
+    struct alteration *a = CONTAINER_OF(each, struct alteration, job.each);
     int16_t code;
     const char *message;
-    if (each->at == a->request.n_resources)
+    if (each->at == a->all->request.n_resources)
         return;
     kafka_admin_end(&a->job, err, &code, &message);
-    a->results[each->at] = (struct item_result){code, message};
-    if (code || a->request.resources[each->at].resource_type != RESOURCE_GROUP)
-        kafka_admin_audit(&a->job, a->request.resources[each->at].resource_name, code);
+    a->all->results[each->at] = (struct item_result){code, message};
+    if (code || a->all->request.resources[each->at].resource_type != RESOURCE_GROUP)
+        kafka_admin_audit(&a->job, a->all->request.resources[each->at].resource_name, code);
 }
 
 static void alteration_reply(struct ox_kafka_request *r)
 {
     const struct alteration *a = r->state;
-    for (size_t i = 0; i < a->request.n_resources; i++) {
-        const struct oxk_incremental_alter_configs_request_resource *of = &a->request.resources[i];
-        struct item_result result = a->results[i];
-        if (a->replace) {
+    for (size_t i = 0; i < a->all->request.n_resources; i++) {
+        const struct oxk_incremental_alter_configs_request_resource *of = &a->all->request.resources[i];
+        struct item_result result = a->all->results[i];
+        if (a->all->replace) {
             struct oxk_alter_configs_response *response = r->response;
             *OX_KAFKA_APPEND(&r->arena, response, responses) = (struct oxk_alter_configs_response_result){
                 result.code, result.message, of->resource_type, of->resource_name};
@@ -341,9 +349,10 @@ static void alteration_reply(struct ox_kafka_request *r)
 static void alteration_release(struct ox_kafka_each *each)
 {
     struct alteration *a = CONTAINER_OF(each, struct alteration, job.each);
-    json_decref(a->groups.changes);
-    json_decref(a->groups.replaced);
-    json_decref(a->author);
+    json_decref(a->all->groups.changes);
+    json_decref(a->all->groups.replaced);
+    json_decref(a->all->author);
+    kafka_admin_release_policies(each);
 }
 
 // One more item follows the resources, and stores the last groups.
@@ -353,10 +362,11 @@ static void alteration_start(struct ox_kafka_request *r, const struct oxk_increm
     a->job.each.item_done = alteration_end;
     a->job.each.all_done = alteration_reply;
     a->job.each.release = alteration_release;
-    a->request = *request;
-    a->results = ox_kafka_alloc(r, request->n_resources, sizeof *a->results);
-    a->replace = r->api->key == OX_KAFKA_API_ALTER_CONFIGS;
-    a->duplicate = ox_kafka_duplicates(&r->arena, OX_KAFKA_TYPE(a->resource), request->resources, request->n_resources);
+    a->all = ox_kafka_alloc(r, 1, sizeof *a->all);
+    a->all->request = *request;
+    a->all->results = ox_kafka_alloc(r, request->n_resources, sizeof *a->all->results);
+    a->all->replace = r->api->key == OX_KAFKA_API_ALTER_CONFIGS;
+    a->all->duplicate = ox_kafka_duplicates(&r->arena, OX_KAFKA_TYPE(a->resource), request->resources, request->n_resources);
 }
 
 void kafka_handle_incremental_alter_configs(struct ox_kafka_request *r)

@@ -48,6 +48,8 @@ struct topic_job {
 };
 // Reads Pulsar's policies, once for each job, and runs `next`. If that has failed, job->policies.op.err is set.
 ox_step kafka_admin_read_policies(struct topic_job *job, ox_step_fn next);
+// Gives them back. Only a handler that has its own `release` needs to call it, from there.
+void kafka_admin_release_policies(struct ox_kafka_each *each);
 // The `weight` of a topic that is created with so many partitions, or grows to them. The policies must have been read.
 size_t kafka_admin_weight(const struct topic_job *job, int32_t partitions);
 // The rules of a topic. The policies must have been read without an error.
