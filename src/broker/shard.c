@@ -101,6 +101,7 @@ void ox_shard_init(struct ox_shard *sh)
     ox_list_init(&sh->grant_removals);
     ox_list_init(&sh->maintenance.preloaded);
     ox_list_init(&sh->nonpersistent);
+    ox_gate_init(&sh->life_cycle, sh->loop, OX_GATE_WORK);
     sh->turn_over.run = shard_turn_over;
     sh->maintenance.policing = policing_new(sh);
     sh->compactions = compactions_new(sh);
@@ -356,5 +357,6 @@ void ox_shard_fini(struct ox_shard *sh)
     usage_table_fini(sh);
     ox_gate_fini(&sh->subscription.reads);
     ox_ingress_fini(&sh->ingress);
+    ox_gate_fini(&sh->life_cycle);
     ox_turn_end_cancel(sh->loop, &sh->turn_over);
 }

@@ -22,6 +22,8 @@
 #include "broker/trash/trash.h"
 #include "metastore/settle.h"
 
+#define CHECKS_A_TURN 128U // partitions, before a deletion
+
 void ox_partition_name(struct ox_topic_name *ret, const struct ox_topic_name *base, uint32_t i)
 {
     *ret = (struct ox_topic_name){.domain = base->domain,
@@ -354,10 +356,7 @@ static ox_step update_fail(struct ox_partitions_update *p, enum ox_err err, cons
 static void update_tell_loaded(const struct ox_partitions_update *p)
 {
     for (uint32_t i = 0; i < p->had; i++) {
-        OX_CLEANUP(ox_topic_name_fini)
-        struct ox_topic_name name;
-        ox_partition_name(&name, &p->name, i);
-        const struct ox_topic *t = ox_topic_find(p->shard, name.full);
+        const struct ox_topic *t = ox_topic_find_partition(p->shard, &p->name, i);
         if (t && t->state == OX_TOPIC_OPEN && t->ml)
             ox_mledger_note_partitions(t->ml, p->partitions);
     }
@@ -798,28 +797,45 @@ static ox_step delete_decide(struct ox_partitions_delete *p)
     return OX_WAIT(&p->seq, delete_decided);
 }
 
-static struct ox_topic *partition_find(struct ox_shard *sh, const struct ox_topic_name *base, uint32_t i)
-{
-    struct ox_topic_name name;
-    ox_partition_name(&name, base, i);
-    struct ox_topic *t = ox_topic_find(sh, name.full);
-    ox_topic_name_fini(&name);
-    return t;
-}
+struct checking {
+    struct ox_seq seq;
+    struct ox_shard *shard;
+    const struct ox_topic_name *base;
+    struct partitions_check check;
+    uint32_t at;
+};
 
-enum ox_err partitions_check(struct ox_shard *sh, const struct ox_topic_name *base, struct partitions_check check)
+// A partition that has been closed stays so, because of the mark. If a later one is busy, it has merely been unloaded.
+static ox_step checking_go(struct ox_seq *s)
 {
-    for (uint32_t i = 0; i < check.count && (!check.force || check.only_empty); i++) {
-        const struct ox_topic *t = partition_find(sh, base, i);
-        if (t && (check.only_empty || ox_topic_is_used(t)))
-            return OX_E_BUSY;
+    struct checking *c = CONTAINER_OF(s, struct checking, seq);
+    uint32_t end = OX_MIN(c->at + CHECKS_A_TURN, c->check.count);
+    if (c->check.force && !c->check.only_empty)
+        return OX_FINISH(s, OX_OK);
+    for (uint32_t i = c->at; i < end; i++) {
+        const struct ox_topic *t = ox_topic_find_partition(c->shard, c->base, i);
+        if (t && (c->check.only_empty || ox_topic_is_used(t)))
+            return OX_FINISH(s, OX_E_BUSY);
     }
-    for (uint32_t i = 0; i < check.count && check.close && !check.force; i++) {
-        struct ox_topic *t = partition_find(sh, base, i);
+    for (uint32_t i = c->at; i < end && c->check.close; i++) {
+        struct ox_topic *t = ox_topic_find_partition(c->shard, c->base, i);
         if (t)
             topic_close(t, NULL);
     }
-    return OX_OK;
+    c->at = end;
+    return end == c->check.count ? OX_FINISH(s, OX_OK) : OX_SLEEP(s, OX_AFTER_POLL_NS, checking_go);
+}
+
+static void checking_done(struct ox_seq *s)
+{
+    ox_free(CONTAINER_OF(s, struct checking, seq));
+}
+
+void partitions_check(struct ox_shard *sh, struct ox_op *op, const struct ox_topic_name *base, struct partitions_check check)
+{
+    struct checking *c = ox_malloc(sizeof *c);
+    *c = (struct checking){.shard = sh, .base = base, .check = check};
+    ox_seq_start_op(&c->seq, sh->loop, op, "partitions.check", checking_go, checking_done);
 }
 
 // A mark that an earlier deletion has left stays: some partitions may be gone already.
@@ -857,19 +873,28 @@ static bool delete_needs_pulsar(const struct ox_partitions_delete *p)
     return found;
 }
 
-// Runs before and after the mark is written. A broker that has seen the mark loads no partition, so the second check
-// decides for all partitions at once.
-static ox_step delete_check(struct ox_partitions_delete *p)
+// A check of several slices takes time, like that of the peers.
+static ox_step delete_checked_here(struct ox_seq *s)
 {
-    struct partitions_check check = {p->count, p->force, p->only_empty, p->marked};
-    enum ox_err err = delete_needs_pulsar(p) ? OX_E_TOPIC_FENCED : partitions_check(p->shard, &p->name, check);
-    if (err || !ox_peers_exist(p->shard))
-        return delete_checked(p, err);
+    struct ox_partitions_delete *p = delete_of(s);
+    if (s->err || !ox_peers_exist(p->shard))
+        return p->count > CHECKS_A_TURN ? delete_peers_checked(s) : delete_checked(p, s->err);
     json_t *args = json_pack("{s:s, s:i, s:b, s:b, s:b}", "topic", p->name.full, "count", (int)p->count, "force",
                              p->force, "onlyEmpty", p->only_empty, "close", p->marked);
     ox_seq_bind(&p->seq, &p->peers.op, "partitions.peers");
     ox_peer_call_all(p->shard, &p->peers, "check-partitions", ox_peer_after(args, p->path, p->version));
     return OX_WAIT(&p->seq, delete_peers_checked);
+}
+
+// Runs before and after the mark is written. A broker that has seen the mark loads no partition, so the second check
+// decides for all partitions.
+static ox_step delete_check(struct ox_partitions_delete *p)
+{
+    if (delete_needs_pulsar(p))
+        return delete_checked(p, OX_E_TOPIC_FENCED);
+    ox_seq_bind(&p->seq, &p->del.op, "partitions.check");
+    partitions_check(p->shard, &p->del.op, &p->name, (struct partitions_check){p->count, p->force, p->only_empty, p->marked});
+    return OX_WAIT(&p->seq, delete_checked_here);
 }
 
 static ox_step delete_survey_confirmed(struct ox_seq *s)

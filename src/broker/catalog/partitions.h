@@ -128,13 +128,14 @@ struct ox_partitions_delete {
 // The name is copied.
 void ox_partitions_delete(struct ox_shard *sh, struct ox_partitions_delete *op, const struct ox_topic_name *name);
 
-// Each broker's part of a deletion: looks at the partitions that it has loaded. Errors: BUSY.
+// Each broker's part of a deletion: looks at the partitions that it has loaded, a slice at a time. `base` is borrowed
+// until `op` is done. Errors: BUSY.
 struct partitions_check {
     uint32_t count;
     bool force, only_empty; // as in ox_partitions_delete
-    bool close;             // if none is in use, close them all, so that no client can attach any more
+    bool close;             // close each slice of which none is in use, so that no client can attach any more
 };
-enum ox_err partitions_check(struct ox_shard *sh, const struct ox_topic_name *base, struct partitions_check check) OX_CHECKED;
+void partitions_check(struct ox_shard *sh, struct ox_op *op, const struct ox_topic_name *base, struct partitions_check check);
 
 // The name of partition i of a (base) name; the caller's, ox_topic_name_fini.
 void ox_partition_name(struct ox_topic_name *ret, const struct ox_topic_name *base, uint32_t i);

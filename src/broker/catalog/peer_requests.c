@@ -77,7 +77,9 @@ static ox_step serve_check_partitions(struct ox_seq *s)
                                      .force = ox_json_true(v->args, "force"),
                                      .only_empty = ox_json_true(v->args, "onlyEmpty"),
                                      .close = ox_json_true(v->args, "close")};
-    return OX_FINISH(s, partitions_check(v->shard, &v->topic, check));
+    ox_seq_bind(s, &v->op, "partitions.check");
+    partitions_check(v->shard, &v->op, &v->topic, check);
+    return OX_WAIT(s, ox_seq_end);
 }
 
 // ---- namespaces

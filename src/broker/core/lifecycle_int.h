@@ -30,6 +30,8 @@ struct topic_impl {
     bool refused;                                    // that is something which Pulsar could serve
     struct ox_list closers;                          // operations that wait for the close
     bool close_wanted;                               // close as soon as it is loaded
+    struct ox_ticket ticket;                         // at shard->life_cycle
+    bool is_admitted;                                // its turn there has come
     enum ox_err close_err;
     struct ox_mledger *emptied; // the log, once a deletion has taken it from the topic
 };
@@ -38,6 +40,8 @@ struct topic_impl {
 void topic_set_state(struct ox_topic *t, enum ox_topic_state to, const char *why);
 // Creates t->impl if the topic has none.
 struct topic_impl *topic_impl_get(struct ox_topic *t);
+// True if the load or the close may go on. Otherwise its sequence must sleep, and ask again when it is woken.
+bool topic_pass_gate(struct topic_impl *impl);
 // Starts loading a topic that was just added to the table.
 void topic_load(struct ox_topic *t);
 // Starts the close sequence. `state` is CLOSING or DELETING.

@@ -13,6 +13,8 @@
 #define RETRY_NS (2 * OX_SEC)
 #define SETTINGS_TURN_SCOPES 4u
 
+static void scope_serve(struct policy_scope *scope);
+
 static const char *scope_state_name(enum scope_state state)
 {
     static const char *const names[] = {
@@ -86,22 +88,36 @@ void scope_apply(const struct policy_scope *scope, const char *base_name, struct
         ox_policies_apply_topic(p, own);
 }
 
+static void topic_set_own(struct ox_topic *t, json_t *own, json_t *global)
+{
+    json_decref(t->own_policies);
+    json_decref(t->global_policies);
+    t->own_policies = json_incref(own);
+    t->global_policies = json_incref(global);
+}
+
 static void topic_policies_compute(struct ox_topic *t)
 {
     OX_CLEANUP(ox_free_ptr)
     char *base = ox_topic_name_base(&t->name);
     t->policies = *scope_base(t->scope);
-    t->own_policies = scope_own(t->scope, base);
     OX_CLEANUP(ox_free_ptr)
     char *global = policy_key_dup(base, true);
-    t->global_policies = scope_own(t->scope, global);
+    topic_set_own(t, scope_own(t->scope, base), scope_own(t->scope, global));
     scope_apply(t->scope, base, &t->policies);
 }
 
 static void topic_refresh(struct ox_topic *t)
 {
+    t->awaits_policies = false;
     topic_policies_compute(t);
     topic_policies_changed(t);
+}
+
+void scope_catch_up(struct ox_topic *t)
+{
+    if (t->awaits_policies)
+        topic_refresh(t);
 }
 
 static void scope_refresh_topics(struct policy_scope *scope, size_t max)
@@ -120,7 +136,10 @@ static void scope_refresh_topics(struct policy_scope *scope, size_t max)
 // A namespace may have very many topics: a portion at a time, others have their turn between.
 static void scope_refresh(struct ox_timer *timer)
 {
-    scope_refresh_topics(CONTAINER_OF(timer, struct policy_scope, refresh), REFRESH_TURN_TOPICS);
+    struct policy_scope *scope = CONTAINER_OF(timer, struct policy_scope, refresh);
+    if (scope->state == SCOPE_READY)
+        scope_serve(scope);
+    scope_refresh_topics(scope, REFRESH_TURN_TOPICS);
 }
 
 void scope_join(struct policy_scope *scope, struct ox_topic *t)
@@ -131,16 +150,22 @@ void scope_join(struct policy_scope *scope, struct ox_topic *t)
     topic_policies_compute(t);
 }
 
+static void scope_unlink(struct policy_scope *scope, struct ox_topic *t)
+{
+    if (scope->refresh_next == &t->in_scope)
+        scope->refresh_next = ox_list_next(&scope->topics, &t->in_scope);
+    ox_list_remove(&scope->topics, &t->in_scope);
+}
+
 void scope_leave(struct ox_topic *t)
 {
     struct policy_scope *scope = t->scope;
     if (!scope)
         return;
-    if (scope->refresh_next == &t->in_scope)
-        scope->refresh_next = ox_list_next(&scope->topics, &t->in_scope);
-    ox_list_remove(&scope->topics, &t->in_scope);
+    scope_unlink(scope, t);
     t->scope = NULL;
-    t->own_policies = t->global_policies = NULL;
+    t->awaits_policies = false;
+    topic_set_own(t, NULL, NULL);
     scope_put(scope);
 }
 
@@ -182,11 +207,36 @@ static bool own_is_for(const struct ox_topic *t, const char *base_name)
     return t->name.partition < 0 ? t->name.full[len] == 0 : strncmp(t->name.full + len, "-partition-", 11) == 0;
 }
 
-static void own_refresh(struct policy_scope *scope, const char *base_name)
+// Refreshes `max` partitions. The others move to the end of the list, where the portions reach them.
+static void own_refresh(struct policy_scope *scope, const char *key, size_t max)
 {
-    OX_LIST_EACH_OF(&scope->topics, struct ox_topic, in_scope, t)
-        if (own_is_for(t, policy_key_topic(base_name)))
+    const char *base_name = policy_key_topic(key);
+    size_t count = 0;
+    struct ox_list later;
+    ox_list_init(&later);
+    OX_LIST_EACH_OF(&scope->topics, struct ox_topic, in_scope, t) {
+        if (!own_is_for(t, base_name))
+            continue;
+        if (count++ < max) {
             topic_refresh(t);
+        } else if (!t->awaits_policies) {
+            t->awaits_policies = true;
+            scope_unlink(scope, t);
+            ox_list_push_back(&later, &t->in_scope);
+        }
+    }
+    if (!scope->refresh_next)
+        scope->refresh_next = ox_list_first(&later);
+    ox_list_splice(&scope->topics, &later);
+    if (scope->refresh_next && !ox_timer_started(&scope->refresh))
+        ox_timer_start(&scope->refresh, REFRESH_PAUSE_NS);
+}
+
+// That is as urgent as in scope_take. Removing a list brings another into force.
+static bool own_changes_clusters(const json_t *old, const json_t *now)
+{
+    const json_t *before = json_object_get(old, "replicationClusters"), *after = json_object_get(now, "replicationClusters");
+    return (json_array_size(before) > 0 || json_array_size(after) > 0) && !json_equal(before, after);
 }
 
 void scope_set_own(struct policy_scope *scope, const char *base_name, json_t *policies)
@@ -199,13 +249,23 @@ void scope_set_own(struct policy_scope *scope, const char *base_name, json_t *po
         own->policies = json_incref(policies);
     if (own && !policies)
         own_free(scope, own);
-    own_refresh(scope, base_name);
+    own_refresh(scope, base_name, own_changes_clusters(old, policies) ? SIZE_MAX : REFRESH_TURN_TOPICS);
     json_decref(old);
 }
 
 // ---- the namespace's node
 
 static void scope_go(struct policy_scope *scope);
+
+// Topics do not follow grants, which change far more often than the rest.
+static bool policies_differ_for_topics(json_t *old, json_t *now)
+{
+    json_auto_t *before = json_copy(old);
+    json_auto_t *after = json_copy(now);
+    json_object_del(before, "auth_policies");
+    json_object_del(after, "auth_policies");
+    return !json_equal(before, after);
+}
 
 void scope_take(struct policy_scope *scope, json_t *policies, int64_t version)
 {
@@ -223,7 +283,10 @@ void scope_take(struct policy_scope *scope, json_t *policies, int64_t version)
     // A topic that learned of a new cluster later would never replicate what it had stored meanwhile.
     const json_t *clusters = json_object_get(policies, "replication_clusters");
     bool is_urgent = clusters && !json_equal(clusters, json_object_get(old, "replication_clusters"));
+    bool differs = policies_differ_for_topics(old, policies);
     json_decref(old);
+    if (!differs)
+        return;
     scope->refresh_next = ox_list_first(&scope->topics);
     scope_refresh_topics(scope, is_urgent ? SIZE_MAX : REFRESH_TURN_TOPICS);
 }
@@ -231,6 +294,9 @@ void scope_take(struct policy_scope *scope, json_t *policies, int64_t version)
 static void scope_node_changed(struct subtree *t, const char *key, const struct ox_meta_get *node)
 {
     struct policy_scope *scope = CONTAINER_OF(t, struct policy_scope, node);
+    bool is_known = node && scope->policies && !scope->damaged && node->stat.version == scope->version;
+    if (is_known) // this broker has written it, and grants can make it large
+        return;
     json_auto_t *root = node ? ox_json_parse(node->value) : NULL;
     (void)key;
     scope->damaged = !json_is_object(root);
@@ -324,7 +390,7 @@ void scope_doubt_topic(struct policy_scope *scope, const char *base_name, enum p
         json_object_set_new_nocheck(scope->topic_doubts, base_name, json_integer(doubts));
     else
         scope_doubt(scope, DOUBT_MANY_TOPICS, true);
-    own_refresh(scope, base_name);
+    own_refresh(scope, base_name, REFRESH_TURN_TOPICS);
 }
 
 bool scope_in_doubt(const struct ox_topic *t)
@@ -341,14 +407,28 @@ bool scope_in_doubt(const struct ox_topic *t)
 
 // ---- users
 
-// Who can be served is; if others wait, the next thing they need begins.
-static void scope_go(struct policy_scope *scope)
+static bool scope_can_serve(const struct policy_scope *scope, const struct scope_get *g)
 {
-    if (scope->state == SCOPE_READ && !scope->shard->config.topic_policies)
-        scope_set_state(scope, SCOPE_READY);
-    OX_LIST_EACH_OF(&scope->waiters, struct scope_get, link, g)
-        if (scope->state == SCOPE_READY || (g->system && scope->state >= SCOPE_READ))
+    return scope->state == SCOPE_READY || (g->system && scope->state >= SCOPE_READ);
+}
+
+// All topics of a namespace may have waited, and each goes on to load. So they too are served a portion at a time.
+static void scope_serve(struct policy_scope *scope)
+{
+    size_t count = 0;
+    OX_LIST_EACH_OF(&scope->waiters, struct scope_get, link, g) {
+        if (scope->state == SCOPE_READY && count++ == REFRESH_TURN_TOPICS) {
+            ox_timer_start(&scope->refresh, REFRESH_PAUSE_NS);
+            return;
+        }
+        if (scope_can_serve(scope, g))
             scope_answer(scope, g, OX_OK);
+    }
+}
+
+// If somebody waits, the next thing that they need begins.
+static void scope_read_on(struct policy_scope *scope)
+{
     if (ox_list_empty(&scope->waiters))
         return;
     if (scope->state == SCOPE_NEW) {
@@ -361,6 +441,15 @@ static void scope_go(struct policy_scope *scope)
         scope_set_state(scope, SCOPE_LOADING);
         scope->shard->scope_source->load(scope);
     }
+}
+
+// Follows a change of the state.
+static void scope_go(struct policy_scope *scope)
+{
+    if (scope->state == SCOPE_READ && !scope->shard->config.topic_policies)
+        scope_set_state(scope, SCOPE_READY);
+    scope_serve(scope);
+    scope_read_on(scope);
 }
 
 void scope_loaded(struct policy_scope *scope, enum ox_err err)
@@ -430,6 +519,9 @@ void scope_get(struct ox_shard *sh, struct scope_get *g, const char *ns)
     g->link = (struct ox_link){0};
     scope->refs++;
     ox_list_push_back(&scope->waiters, &g->link);
-    scope_go(scope);
+    if (scope_can_serve(scope, g))
+        scope_answer(scope, g, OX_OK);
+    else
+        scope_read_on(scope);
     scope_put(scope);
 }

@@ -101,8 +101,11 @@ json_t *scope_clusters(const struct policy_scope *scope, const char *base_name);
 bool ox_clusters_connect(const json_t *list, const char *local, const char *other);
 // Lays a topic's global policies and then its own over `p`.
 void scope_apply(const struct policy_scope *scope, const char *base_name, struct ox_policies *p);
-// Sets (a reference is taken) or, with NULL, removes them; the topics they are for follow at once.
+// Sets (a reference is taken) or, with NULL, removes them. A portion of the topic's partitions follows at once, and the
+// others in later loop iterations.
 void scope_set_own(struct policy_scope *scope, const char *base_name, json_t *policies);
+// Lets such a partition follow before its turn. No effect on other topics.
+void scope_catch_up(struct ox_topic *t);
 // The broker's settings have changed: what is in force is computed anew for every loaded topic, a few at a time.
 void scopes_settings_changed(struct ox_shard *sh);
 // The topics' own policies have been read, or could not be.

@@ -10,6 +10,7 @@
 #include "broker/core/owner.h"
 #include "broker/core/parts.h"
 #include "broker/model/config.h"
+#include "io/gate.h"
 #include "io/loop.h"
 #include "io/seq.h"
 #include "io/net/ingress.h"
@@ -118,6 +119,7 @@ struct ox_shard {
     struct placer *placer;                   // applies policies to new ledgers
     struct ox_list scans;                    // running scans over the topics
     struct ox_list grant_removals;           // the first is running, and the others wait for it
+    struct ox_gate life_cycle;               // for the topics that finish loading or begin to close
     uint64_t turn_ns;                        // the time of this loop iteration; 0 until it is needed
     size_t turn_decoded;                     // bytes that decoding.h has spent in it
     struct ox_turn_hook turn_over;           // resets both

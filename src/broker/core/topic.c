@@ -5,6 +5,7 @@
 
 #define TOPIC_MAGIC OX_MAGIC('T', 'o', 'p', 'c')
 #define LOOKUPS_MAX 3u // for one request, if the bundle keeps moving while the topic loads
+#define PASS_WORK 40U  // of the last steps of a load, or the first of a close; see io/gate.h
 
 const char *ox_topic_state_name(enum ox_topic_state state)
 {
@@ -36,6 +37,13 @@ struct ox_topic *ox_topic_find(struct ox_shard *sh, const char *full_name)
     return CONTAINER_OR_NULL(ox_map_find_str(&sh->topics, full_name), struct ox_topic, by_name);
 }
 
+struct ox_topic *ox_topic_find_partition(struct ox_shard *sh, const struct ox_topic_name *base, uint32_t index)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *name = ox_asprintf("%s-partition-%u", base->full, (unsigned)index);
+    return ox_topic_find(sh, name);
+}
+
 static struct ox_topic *topic_new(struct ox_shard *sh, const struct ox_topic_name *name)
 {
     struct ox_topic *t = ox_malloc(sizeof *t);
@@ -62,6 +70,27 @@ struct topic_impl *topic_impl_get(struct ox_topic *t)
         ox_list_init(&t->impl->closers);
     }
     return t->impl;
+}
+
+static void topic_enter_gate(struct ox_ticket *ticket)
+{
+    struct topic_impl *impl = CONTAINER_OF(ticket, struct topic_impl, ticket);
+    struct ox_gate *gate = &impl->topic->shard->life_cycle;
+    if (!ox_gate_enter(gate, ticket))
+        return;
+    ox_gate_spend(gate, PASS_WORK);
+    impl->is_admitted = true;
+    ox_seq_wake(&impl->seq, OX_OK);
+}
+
+bool topic_pass_gate(struct topic_impl *impl)
+{
+    impl->ticket.admitted = topic_enter_gate;
+    if (!impl->is_admitted)
+        topic_enter_gate(&impl->ticket);
+    bool has_passed = impl->is_admitted;
+    impl->is_admitted = false;
+    return has_passed;
 }
 
 void ox_topic_hold(struct ox_topic *t)
@@ -122,6 +151,7 @@ static void topic_get_start(struct ox_topic_get *g)
     }
     struct ox_topic *t = ox_topic_find(sh, g->name.full);
     if (t && t->state == OX_TOPIC_OPEN) {
+        scope_catch_up(t);
         topic_get_finish(g, t, OX_OK, NULL);
         return;
     }

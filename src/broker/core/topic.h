@@ -36,7 +36,7 @@ struct ox_topic {
     enum ox_topic_state state;
     struct ox_mledger *ml;       // NULL until it is open, and for a non-persistent topic
     struct ox_policies policies; // in force now
-    struct json_t *own_policies; // the topic's own, NULL if it has none; borrowed until they change
+    struct json_t *own_policies; // the topic's own, as of `policies`; NULL if it has none
 
     struct json_t *global_policies; // likewise; own_policies override them
 
@@ -51,6 +51,7 @@ struct ox_topic {
     bool handed_over;            // it was loaded for its previous owner, in a transfer
     bool offload_failed;         // public: an offload was requested while the topic had no cold storage
     int delete_purpose;          // public: as in struct ox_mledger; set it as the deletion begins
+    bool awaits_policies;        // its own have changed, and it has yet to follow (policy_scope.h)
     bool is_kept;                // its deletion moves the log into the trash; set by a `keep` hook
     uint64_t loaded_ms;          // wall time
     uint64_t loaded_ns;          // likewise by the loop's clock
@@ -101,6 +102,8 @@ struct ox_topic_get {
 void ox_topic_get(struct ox_shard *sh, struct ox_topic_get *op, const struct ox_topic_name *name);
 // A loaded topic, or NULL; no hold is taken.
 struct ox_topic *ox_topic_find(struct ox_shard *sh, const char *full_name);
+// Likewise for a partition of `base`.
+struct ox_topic *ox_topic_find_partition(struct ox_shard *sh, const struct ox_topic_name *base, uint32_t index);
 // One more hold.
 void ox_topic_hold(struct ox_topic *t);
 // Gives a hold back.

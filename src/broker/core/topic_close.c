@@ -97,8 +97,9 @@ static ox_step close_features(struct ox_seq *s)
 // Attaching clients see the state and give up. The receipts of appends in flight leave before producers are closed.
 static ox_step close_drain(struct ox_seq *s)
 {
-    const struct ox_topic *t = close_of(s)->topic;
-    return t->inflight || t->pins ? OX_SLEEP(s, OX_FOREVER, close_drain) : OX_GOTO(s, close_features);
+    struct topic_impl *impl = close_of(s);
+    bool is_quiet = !impl->topic->inflight && !impl->topic->pins;
+    return is_quiet && topic_pass_gate(impl) ? OX_GOTO(s, close_features) : OX_SLEEP(s, OX_FOREVER, close_drain);
 }
 
 static ox_step close_start(struct ox_seq *s)

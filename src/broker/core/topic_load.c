@@ -37,9 +37,17 @@ static ox_step load_fail(struct topic_impl *impl, enum ox_err err, const char *w
     return OX_FINISH(&impl->seq, err);
 }
 
+// Thousands of loads may have waited for the same write.
+static ox_step load_end(struct ox_seq *s)
+{
+    return topic_pass_gate(load_of(s)) ? OX_FINISH(s, OX_OK) : OX_SLEEP(s, OX_FOREVER, load_end);
+}
+
 static ox_step load_features(struct ox_seq *s)
 {
-    return !s->err && hooks_wait(load_of(s), HOOK(load)) ? OX_WAIT(s, load_features) : OX_FINISH(s, s->err);
+    if (s->err)
+        return OX_FINISH(s, s->err);
+    return hooks_wait(load_of(s), HOOK(load)) ? OX_WAIT(s, load_features) : OX_GOTO(s, load_end);
 }
 
 static ox_step load_unread_features(struct ox_seq *s)
@@ -60,7 +68,7 @@ static ox_step load_ready(struct topic_impl *impl)
     topic_policies_changed(t);
     if (impl->doomed)
         return OX_GOTO(&impl->seq, load_unread_features);
-    return hooks_wait(impl, HOOK(load)) ? OX_WAIT(&impl->seq, load_features) : OX_FINISH(&impl->seq, OX_OK);
+    return hooks_wait(impl, HOOK(load)) ? OX_WAIT(&impl->seq, load_features) : OX_GOTO(&impl->seq, load_end);
 }
 
 static ox_step load_not_found(struct topic_impl *impl)

@@ -69,13 +69,16 @@ static void trimming_start(struct gate *g, struct ox_pos after, struct ox_pos up
     ox_limits_record(t, OX_LIMIT_RETENTION, &w->record, ox_limits_are_default(t, OX_LIMIT_RETENTION));
 }
 
-// During the load, an observer may yet set another retention.
+// During the load, an observer may yet set another retention. So may a topic that waits for its turn after a change of
+// policies, and it trims again then.
 static bool gate_admits(struct ox_ml_trim_gate *gate, struct ox_pos upto)
 {
     struct gate *g = CONTAINER_OF(gate, struct gate, gate);
     struct ox_topic *t = g->topic;
     struct ox_limits stored;
     if (t->state != OX_TOPIC_OPEN || g->is_recording)
+        return false;
+    if (t->scope->refresh_next && !ox_deletion_is_free(t, OX_DELETION_TRIM))
         return false;
     bool is_lowered = retention_follow(t, &stored);
     if (!is_lowered || !ox_limits_have_entry(t, OX_LIMIT_RETENTION))

@@ -2,6 +2,7 @@
 #include "broker/maintenance/rig_test.h"
 
 #include "broker/compaction/compaction.h"
+#include "broker/core/policy_scope.h"
 #include "broker/deletion/limit.h"
 #include "mledger/format/routine.h"
 
@@ -423,6 +424,29 @@ static void test_only_the_first_deletion_after_the_upgrade_is_kept(void **)
     world_fini(&w);
 }
 
+static void test_a_partition_that_waits_for_a_raised_retention_trims_nothing(void **)
+{
+    struct world w;
+    world_init(&w, RETENTION(60));
+    for (size_t i = 0; i < 200; i++) {
+        OX_CLEANUP(ox_free_ptr)
+        char *name = ox_asprintf("p-partition-%zu", i);
+        ox_topic_put(w.t);
+        w.t = rig_topic(&w.rig, name);
+    }
+    world_send(&w, 2);
+    ox_mledger_hold_trim(w.t->ml);
+    world_wait(&w, MINUTES(61));
+    json_auto_t *raised =
+        json_pack("{s:{s:i, s:i}}", "retentionPolicies", "retentionTimeInMinutes", 1440, "retentionSizeInMB", -1);
+    scope_set_own(w.t->scope, "persistent://public/default/p", raised);
+    assert_true(w.t->awaits_policies);
+    ox_mledger_release_trim(w.t->ml);
+    world_wait(&w, MINUTES(1));
+    assert_string_equal(world_read(&w, "new"), "m0 m1");
+    world_fini(&w);
+}
+
 static void test_all_partitions_share_one_entry(void **)
 {
     struct world w;
@@ -550,6 +574,7 @@ int main(void)
         cmocka_unit_test(test_a_ttl_that_falls_in_the_upgrade_is_undone),
         cmocka_unit_test(test_a_retention_that_falls_in_the_upgrade_is_undone),
         cmocka_unit_test(test_only_the_first_deletion_after_the_upgrade_is_kept),
+        cmocka_unit_test(test_a_partition_that_waits_for_a_raised_retention_trims_nothing),
         cmocka_unit_test(test_all_partitions_share_one_entry),
         cmocka_unit_test(test_without_topic_policies_the_cause_must_be_removed_first),
         cmocka_unit_test(test_only_a_lowered_expiration_time_is_recorded),

@@ -116,7 +116,8 @@ static void test_namespace_policies_reach_many_topics_in_portions(void **state)
     ox_topic_put(t[200]);
     ox_topic_unload(&r.shard, &op, "persistent://public/default/t200");
     assert_int_equal(rig_wait(&r, &op), OX_OK);
-    json_object_set_new(policies, "message_ttl_in_seconds", json_integer(13));
+    json_decref(policies);
+    policies = json_loads("{\"message_ttl_in_seconds\":13}", 0, NULL);
     scope_take(scope, policies, INT64_MAX); // begins anew
     rig_settle(&r);
     for (size_t i = 0; i < OX_COUNT(t); i++) {
@@ -126,6 +127,19 @@ static void test_namespace_policies_reach_many_topics_in_portions(void **state)
         ox_topic_put(t[i]);
     }
     json_decref(policies);
+    rig_fini(&r);
+}
+
+static void test_a_grant_refreshes_no_topic(void **)
+{
+    struct rig r;
+    rig_init(&r);
+    struct ox_topic *t = rig_topic(&r, "t");
+    t->policies.ttl_s = 1; // a refresh would undo that
+    rig_policies(&r, "{\"auth_policies\":{\"namespace_auth\":{\"alice\":[\"consume\"]}}}");
+    assert_int_equal(t->policies.ttl_s, 1);
+    assert_non_null(json_object_get(json_object_get(json_object_get(t->scope->policies, "auth_policies"), "namespace_auth"), "alice"));
+    ox_topic_put(t);
     rig_fini(&r);
 }
 
@@ -173,6 +187,79 @@ static void test_topic_policies_are_those_of_all_partitions(void **state)
     assert_int_equal(own_ttl(&r, "t", NULL), 5);
     ox_topic_put(t);
     rig_fini(&r);
+}
+
+static void partitions_load(struct rig *r, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        OX_CLEANUP(ox_free_ptr)
+        char *name = ox_asprintf("t-partition-%zu", i);
+        ox_topic_put(rig_topic(r, name));
+    }
+}
+
+static size_t topics_with_ttl(struct rig *r, int64_t ttl_s)
+{
+    size_t count = 0;
+    OX_MAP_EACH_OF(&r->shard.topics, struct ox_topic, by_name, t)
+        count += t->policies.ttl_s == ttl_s;
+    return count;
+}
+
+// Returns how many partitions have followed at once.
+static size_t partitions_set(struct rig *r, int ttl_s, const char *cluster)
+{
+    json_auto_t *policies = json_pack("{s:i, s:[s*]}", "messageTTLInSeconds", ttl_s, "replicationClusters", cluster);
+    scope_set_own(scope_find(&r->shard, "public/default"), "persistent://public/default/t", policies);
+    return topics_with_ttl(r, ttl_s);
+}
+
+static void test_topic_policies_reach_many_partitions_in_portions(void **)
+{
+    for (size_t count = 300; count <= 900; count *= 3) {
+        struct rig r;
+        struct ox_op unload;
+        rig_init(&r);
+        partitions_load(&r, count);
+        ox_topic_put(rig_topic(&r, "other"));
+        assert_int_equal(partitions_set(&r, 5, NULL), 128);
+        rig_op(&r, &unload);
+        ox_topic_unload(&r.shard, &unload, "persistent://public/default/t-partition-128"); // the next in turn
+        assert_int_equal(partitions_set(&r, 6, NULL), 128);
+        struct ox_topic *asked = rig_topic(&r, "t-partition-299");
+        assert_int_equal(asked->policies.ttl_s, 6);
+        assert_in_range(topics_with_ttl(&r, 6), 128, 129);
+        ox_topic_put(asked);
+        rig_settle(&r);
+        assert_int_equal(topics_with_ttl(&r, 6), count - 1);
+        assert_int_equal(partitions_set(&r, 7, "west"), count - 1);
+        assert_int_equal(partitions_set(&r, 8, NULL), count - 1);
+        rig_fini(&r);
+    }
+}
+
+static void test_those_who_wait_for_the_policies_are_served_in_portions(void **)
+{
+    for (size_t count = 300; count <= 900; count *= 3) {
+        struct rig r;
+        rig_init(&r);
+        struct scope_get *gets = ox_calloc(count, sizeof *gets);
+        for (size_t i = 0; i < count; i++) {
+            rig_op(&r, &gets[i].op);
+            scope_get(&r.shard, &gets[i], "public/default");
+        }
+        for (const struct ox_list *waiters = &gets->scope->waiters; waiters->count;) {
+            size_t before = waiters->count;
+            assert_true(ox_sim_step(r.sim));
+            assert_in_range(before - waiters->count, 0, 128);
+        }
+        for (size_t i = 0; i < count; i++) {
+            assert_int_equal(rig_wait(&r, &gets[i].op), OX_OK);
+            scope_put(gets[i].scope);
+        }
+        ox_free(gets);
+        rig_fini(&r);
+    }
 }
 
 static void test_topic_policies_in_one_namespace_do_not_wait_for_or_disturb_each_other(void **state)
@@ -555,7 +642,10 @@ int main(void)
         cmocka_unit_test(test_topic_policies_are_compacted_and_then_read_from_what_is_left),
         cmocka_unit_test(test_namespace_policies_that_change_while_they_are_read_are_followed),
         cmocka_unit_test(test_topic_policies_are_in_force_at_once_and_after_a_crash),
+        cmocka_unit_test(test_a_grant_refreshes_no_topic),
         cmocka_unit_test(test_topic_policies_are_those_of_all_partitions),
+        cmocka_unit_test(test_those_who_wait_for_the_policies_are_served_in_portions),
+        cmocka_unit_test(test_topic_policies_reach_many_partitions_in_portions),
         cmocka_unit_test(test_topic_policies_in_one_namespace_do_not_wait_for_or_disturb_each_other),
         cmocka_unit_test(test_topic_policies_go_with_their_topic),
         cmocka_unit_test(test_topic_policies_survive_the_unloading_of_their_log),

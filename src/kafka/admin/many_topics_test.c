@@ -3,8 +3,11 @@
 // Every call takes TRIP_NS of simulated time and nothing else takes nearly as long, so the clock counts those in series.
 #include <stdio.h>
 
+#include "base/encoding/json.h"
 #include "base/text.h"
 #include "broker/core/grants.h"
+#include "broker/core/topic_int.h"
+#include "broker/undo/limits.h"
 #include "kafka/fixture.h"
 #include "kafka/log/partition/rig_test.h"
 #include "kafka/server/each.h"
@@ -210,6 +213,202 @@ static void test_one_request_grows_its_topics_side_by_side(void **state)
     struct tally t = many_take(*state);
     assert_int_equal(t.writes, TOPICS);
     assert_in_range(t.trips, 0, TOPICS / 2);
+}
+
+// Sets the retention of the first `count` topics in one request.
+static struct ox_kafka_call *many_alter(struct many *m, size_t count, const char *retention_ms)
+{
+    struct oxk_alter_configs_request_config config = {"retention.ms", retention_ms};
+    struct oxk_alter_configs_request_resource resources[TOPICS];
+    for (size_t i = 0; i < count; i++)
+        resources[i] =
+            (typeof(*resources)){.resource_type = 2, .resource_name = m->names[i], .configs = &config, .n_configs = 1};
+    struct oxk_alter_configs_request request = {.resources = resources, .n_resources = count};
+    return kafka_send(&m->w, 0, OX_KAFKA_API_ALTER_CONFIGS, 2, &request);
+}
+
+static void test_one_request_changes_configs_side_by_side(void **state)
+{
+    struct many *m = *state;
+    many_create(m, 0, TOPICS - 1, 1);
+    many_take(m);
+    const struct oxk_alter_configs_response *response = kafka_wait(&m->w, many_alter(m, TOPICS, "5000"));
+    for (size_t i = 0; i < TOPICS - 1; i++) {
+        assert_int_equal(response->responses[i].error_code, OX_KAFKA_NONE);
+        assert_string_equal(ox_kv_find(&ox_kafka_topic_find(&m->w.kafka, m->names[i])->configs, "retention.ms"),
+                            "5000");
+    }
+    assert_int_equal(response->responses[TOPICS - 1].error_code, OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION);
+    struct tally t = many_take(m);
+    assert_in_range(t.writes, 0, TOPICS + TOPICS / 10);
+    assert_in_range(t.trips, 0, TOPICS / 2);
+}
+
+static void test_changes_side_by_side_keep_their_authors(void **state)
+{
+    struct many *m = *state;
+    many_create(m, 0, 90, 1);
+    kafka_wait(&m->w, many_alter(m, 90, "5000"));
+    struct ox_meta_get node = {};
+    rig_op(&m->w.rig, &node.op);
+    ox_meta_get(m->w.rig.meta, &node, OX_UNDO_AUTHORS_PATH);
+    assert_int_equal(rig_wait(&m->w.rig, &node.op), OX_OK);
+    json_auto_t *authors = ox_json_parse_take(&node.value);
+    assert_int_equal(json_array_size(authors), 90);
+}
+
+// The most metadata calls of one loop iteration within a second.
+static size_t many_peak(struct many *m)
+{
+    size_t peak = 0;
+    for (uint64_t end_ns = ox_sim_now(m->w.rig.sim) + OX_SEC; ox_sim_now(m->w.rig.sim) < end_ns;) {
+        size_t before = m->tally.calls;
+        assert_true(ox_sim_step(m->w.rig.sim));
+        peak = OX_MAX(peak, m->tally.calls - before);
+    }
+    return peak;
+}
+
+// Gives the first topic so many partitions, and stores a record in each.
+static void many_widen(struct many *m, int32_t count)
+{
+    assert_int_equal(many_grow(m, 1, count), 1);
+    OX_CLEANUP(ox_buf_unref)
+    struct ox_buf batch = batch_of(&m->w.rig, NULL, "a");
+    struct oxk_produce_request_partition partitions[TOPICS];
+    for (int32_t i = 0; i < count; i++)
+        partitions[i] = (struct oxk_produce_request_partition){i, {&batch, 1}};
+    struct oxk_produce_request_topic topic = {
+        .name = m->names[0], .partition_data = partitions, .n_partition_data = (size_t)count};
+    kafka_ask(&m->w, OX_KAFKA_API_PRODUCE, 12,
+              &(struct oxk_produce_request){.acks = -1, .topic_data = &topic, .n_topic_data = 1});
+}
+
+static size_t reconfiguration_peak(struct many *m, int32_t count, int64_t retention_ms)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *text = ox_asprintf("%lld", (long long)retention_ms);
+    many_widen(m, count);
+    ox_sim_run_for(m->w.rig.sim, 5 * OX_SEC);
+    struct ox_kafka_call *call = many_alter(m, 1, text);
+    size_t peak = many_peak(m);
+    assert_non_null(kafka_wait(&m->w, call));
+    OX_MAP_EACH_OF(&m->w.rig.shard.topics, struct ox_topic, by_name, t)
+        if (!t->is_system)
+            assert_int_equal(ox_limits_in_force(t, OX_LIMIT_RETENTION).ms, retention_ms);
+    return peak;
+}
+
+static void test_partitions_read_changed_configs_in_slices(void **state)
+{
+    many_create(*state, 0, 1, 1);
+    size_t few = reconfiguration_peak(*state, TOPICS / 4, 3000000);
+    assert_in_range(reconfiguration_peak(*state, TOPICS, 2000000), 1, 2 * few);
+}
+
+// The most loads that end in one loop iteration.
+static int64_t loading_peak(struct rig *r, size_t from, size_t count)
+{
+    struct ox_topic_get *gets = ox_calloc(count, sizeof *gets);
+    for (size_t i = 0; i < count; i++) {
+        OX_CLEANUP(ox_free_ptr)
+        char *text = ox_asprintf("plain%zu", from + i);
+        OX_CLEANUP(ox_topic_name_fini)
+        struct ox_topic_name name;
+        assert_int_equal(ox_topic_name_parse(&name, text), OX_OK);
+        gets[i].create = true;
+        rig_op(r, &gets[i].op);
+        ox_topic_get(&r->shard, &gets[i], &name);
+    }
+    int64_t peak = 0;
+    while (r->shard.topics_loading.value) {
+        int64_t before = r->shard.topic_loads.value;
+        assert_true(ox_sim_step(r->sim));
+        peak = OX_MAX(peak, r->shard.topic_loads.value - before);
+    }
+    for (size_t i = 0; i < count; i++) {
+        assert_int_equal(rig_wait(r, &gets[i].op), OX_OK);
+        ox_topic_put(gets[i].topic);
+    }
+    ox_free(gets);
+    return peak;
+}
+
+static void test_loads_end_in_slices(void **state)
+{
+    struct many *m = *state;
+    ox_topic_put(rig_topic(&m->w.rig, "first"));
+    int64_t few = loading_peak(&m->w.rig, 0, TOPICS / 4);
+    assert_in_range(loading_peak(&m->w.rig, TOPICS, TOPICS), 1, 2 * few);
+}
+
+static size_t topics_open(struct rig *r)
+{
+    size_t count = 0;
+    OX_MAP_EACH_OF(&r->shard.topics, struct ox_topic, by_name, t)
+        count += t->state == OX_TOPIC_OPEN && !t->is_system;
+    return count;
+}
+
+// Deletes the first topic, and returns the most partitions that begin to close in one loop iteration. A client comes to
+// the last partition when the first have closed, if `late` is not NULL.
+static size_t deletion_peak(struct many *m, int32_t count, struct rig_producer *late)
+{
+    struct rig *r = &m->w.rig;
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name name;
+    ox_kafka_name_to_broker(&name, m->names[0]);
+    many_create(m, 0, 1, 1);
+    many_widen(m, count);
+    ox_sim_run_for(r->sim, 40 * OX_SEC); // until it no longer counts as used
+    struct ox_partitions_delete deletion = {};
+    rig_op(r, &deletion.op);
+    ox_partitions_delete(&r->shard, &deletion, &name);
+    size_t peak = 0;
+    for (size_t before = topics_open(r); ox_op_pending(&deletion.op) && before > 0 && !(late && peak);) {
+        assert_true(ox_sim_step(r->sim));
+        size_t after = topics_open(r);
+        peak = OX_MAX(peak, before - OX_MIN(before, after));
+        before = after;
+    }
+    if (late)
+        assert_int_equal(rig_produce(r, late, ox_topic_find_partition(&r->shard, &name, (uint32_t)count - 1), NULL, false),
+                         OX_OK);
+    assert_int_equal(rig_wait(r, &deletion.op), late ? OX_E_BUSY : OX_OK);
+    return peak;
+}
+
+static void test_a_deletion_closes_partitions_in_slices(void **state)
+{
+    size_t few = deletion_peak(*state, 300, NULL);
+    assert_in_range(deletion_peak(*state, TOPICS, NULL), 1, 2 * few);
+}
+
+static void test_a_client_that_comes_between_two_slices_stops_the_deletion(void **state)
+{
+    struct many *m = *state;
+    struct rig_producer late;
+    deletion_peak(m, TOPICS, &late);
+    ox_producer_close(late.producer);
+    struct ox_topic *first = rig_topic(&m->w.rig, "t0-partition-0");
+    assert_int_equal(first->ml->total_entries, 1);
+    ox_topic_put(first);
+}
+
+static size_t closing_peak(struct many *m, int32_t count)
+{
+    many_widen(m, count);
+    ox_sim_run_for(m->w.rig.sim, OX_SEC / 2);
+    OX_MAP_EACH_OF(&m->w.rig.shard.topics, struct ox_topic, by_name, t)
+        topic_close(t, NULL);
+    return many_peak(m);
+}
+
+static void test_partitions_close_in_slices(void **state)
+{
+    many_create(*state, 0, 1, 1);
+    size_t few = closing_peak(*state, TOPICS / 4);
+    assert_in_range(closing_peak(*state, TOPICS), 1, 2 * few);
 }
 
 static void test_first_writes_and_a_restart_handle_topics_side_by_side(void **state)
@@ -433,6 +632,13 @@ int main(void)
         MANY_TEST(test_automatic_creations_run_side_by_side),
         MANY_TEST(test_limits_hold_for_automatic_creations),
         MANY_TEST(test_one_request_grows_its_topics_side_by_side),
+        MANY_TEST(test_one_request_changes_configs_side_by_side),
+        MANY_TEST(test_changes_side_by_side_keep_their_authors),
+        MANY_TEST(test_partitions_read_changed_configs_in_slices),
+        MANY_TEST(test_loads_end_in_slices),
+        MANY_TEST(test_a_deletion_closes_partitions_in_slices),
+        MANY_TEST(test_a_client_that_comes_between_two_slices_stops_the_deletion),
+        MANY_TEST(test_partitions_close_in_slices),
         MANY_TEST(test_first_writes_and_a_restart_handle_topics_side_by_side),
         MANY_TEST(test_first_logs_record_the_identity_of_the_storage_once),
         MANY_TEST(test_one_request_deletes_its_topics_side_by_side),

@@ -13,7 +13,7 @@
 struct load {
     struct ox_map_node by_name;
     struct ox_kafka *server;
-    struct ox_topic_name name;
+    char *full_name;
     struct ox_partition_get get;
     struct ox_list targets;
     struct ox_ticket ticket;
@@ -71,7 +71,13 @@ static bool load_only_looks(struct load *load)
 
 static void load_get(struct load *load)
 {
-    (load_only_looks(load) ? ox_partition_look : ox_partition_get)(load->server->shard, &load->get, &load->name, load->create);
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name name = {};
+    enum ox_err err = ox_topic_name_parse(&name, load->full_name);
+    if (err)
+        ox_op_complete(&load->get.op, err);
+    else
+        (load_only_looks(load) ? ox_partition_look : ox_partition_get)(load->server->shard, &load->get, &name, load->create);
 }
 
 // The deletion of a topic begins in the catalog, so a partition can finish loading after it.
@@ -96,7 +102,7 @@ static void load_done(struct ox_op *op)
     }
     if (load->get.partition)
         ox_topic_put(load->get.partition->topic);
-    ox_topic_name_fini(&load->name);
+    ox_free(load->full_name);
     ox_free(load);
 }
 
@@ -120,7 +126,8 @@ void kafka_loads_hurry(struct ox_kafka *k)
     }
 }
 
-static void load_start(struct ox_kafka_target *first, const struct ox_kafka_topic *topic)
+// One request can name thousands of partitions, so all that can wait is done behind the gate.
+static void load_start(struct ox_kafka_target *first, const struct ox_kafka_topic *topic, const char *full_name)
 {
     struct ox_kafka *k = first->server;
     struct load *load = ox_malloc(sizeof *load);
@@ -128,8 +135,8 @@ static void load_start(struct ox_kafka_target *first, const struct ox_kafka_topi
     load->create = topic->partitioned && !topic->native; // Pulsar creates partitions at their first use
     ox_list_init(&load->targets);
     ox_list_push_back(&load->targets, &first->link);
-    ox_kafka_partition_name(&load->name, topic, first->index);
-    ox_map_put_str(&k->data->loads, &load->by_name, load->name.full);
+    load->full_name = ox_strdup(full_name);
+    ox_map_put_str(&k->data->loads, &load->by_name, load->full_name);
     ox_op_init(&load->get.op, k->shard->loop, load_done, "kafka.partition");
     load->ticket.admitted = load_enter;
     load_enter(&load->ticket);
@@ -182,7 +189,7 @@ void ox_kafka_target_open(struct ox_kafka_target *t)
     else if (loading)
         ox_list_push_back(&CONTAINER_OF(loading, struct load, by_name)->targets, &t->link);
     else
-        load_start(t, topic);
+        load_start(t, topic, name);
 }
 
 void ox_kafka_target_release(struct ox_kafka_target *t)

@@ -176,6 +176,7 @@ struct probe {
     struct ox_topic *topic;
     struct partition *paused; // or NULL
     struct ox_op *load;       // the operation that waits for it, or NULL
+    struct ox_ticket ticket;
     struct log_config config;
 };
 
@@ -213,7 +214,7 @@ static void probe_read(struct ox_op *op)
     probe_end(op);
 }
 
-static void probe_start(struct ox_topic *t, struct ox_op *load)
+static struct probe *probe_new(struct ox_topic *t, struct ox_op *load)
 {
     struct probe *probe = ox_malloc(sizeof *probe);
     *probe = (struct probe){.topic = t, .paused = partition_of_topic(t), .load = load};
@@ -221,7 +222,23 @@ static void probe_start(struct ox_topic *t, struct ox_op *load)
         probe->paused->writes.paused++;
     ox_topic_pin(t);
     ox_op_init(&probe->op, t->shard->loop, probe_read, "partition.probe");
-    log_config_read(t, &probe->op, &probe->config, load && t->state == OX_TOPIC_LOADING);
+    return probe;
+}
+
+static void probe_start(struct ox_topic *t, struct ox_op *load)
+{
+    struct probe *probe = probe_new(t, load);
+    log_config_read(t, &probe->op, &probe->config, t->state == OX_TOPIC_LOADING);
+}
+
+static void probe_enter(struct ox_ticket *ticket)
+{
+    struct probe *probe = CONTAINER_OF(ticket, struct probe, ticket);
+    struct ox_gate *gate = &partition_feature_of(probe->topic->shard)->upkeep;
+    if (!ox_gate_enter(gate, ticket))
+        return;
+    ox_gate_spend(gate, CONFIG_READ_WORK);
+    log_config_read(probe->topic, &probe->op, &probe->config, false);
 }
 
 void ox_partition_refresh(struct ox_partition *p, struct ox_op *op)
@@ -271,12 +288,12 @@ bool ox_partition_remembers(const struct ox_partition *p, const struct ox_kbatch
 void ox_partition_reconfigure(struct ox_shard *sh, const struct ox_topic_name *base, uint32_t partitions)
 {
     for (uint32_t i = 0; i < partitions; i++) {
-        OX_CLEANUP(ox_topic_name_fini)
-        struct ox_topic_name name;
-        ox_partition_name(&name, base, i);
-        struct ox_topic *t = ox_topic_find(sh, name.full);
-        if (t && partition_of_topic(t) && (t->state == OX_TOPIC_OPEN || t->state == OX_TOPIC_LOADING))
-            probe_start(t, NULL);
+        struct ox_topic *t = ox_topic_find_partition(sh, base, i);
+        if (!t || !partition_of_topic(t) || (t->state != OX_TOPIC_OPEN && t->state != OX_TOPIC_LOADING))
+            continue;
+        struct probe *probe = probe_new(t, NULL);
+        probe->ticket.admitted = probe_enter;
+        probe_enter(&probe->ticket);
     }
 }
 
@@ -337,6 +354,7 @@ static void hook_close(struct ox_topic *t, struct ox_op *op)
     if (!p)
         return;
     ox_timer_stop(&p->upkeep.timer);
+    ox_ticket_cancel(&p->upkeep.ticket);
     bool unsaved = p->ready && !t->failed && t->state != OX_TOPIC_DELETING && !ox_pos_equal(p->saved.last, p->state.last);
     if (p->truncation)
         truncation_commit(p, op);
@@ -404,6 +422,7 @@ void partition_feature_init(struct ox_shard *sh)
                    nullptr);
     late_loads_init(f);
     room_init(f);
+    ox_gate_init(&f->upkeep, sh->loop, OX_GATE_WORK);
     undo_register(sh);
     revival_register(sh);
     ox_topic_hooks_add(sh, &hooks, f);
@@ -414,6 +433,7 @@ void partition_feature_fini(struct ox_shard *sh)
     struct partition_feature *f = partition_feature_of(sh);
     late_loads_fini(f);
     room_fini(f);
+    ox_gate_fini(&f->upkeep);
     ox_validator_free(f->validator);
     ox_schema_lookups_free(f->lookups);
     ox_metric_fini(&f->invalid);

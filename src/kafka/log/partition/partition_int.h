@@ -19,7 +19,8 @@
 struct ox_schema_check;
 
 #define READ_HINTS 8
-#define CHECK_MS_MAX 300000 // Kafka's log.retention.check.interval.ms
+#define CHECK_MS_MAX 300000  // Kafka's log.retention.check.interval.ms
+#define CONFIG_READ_WORK 30U // see io/gate.h
 
 // A reader's place in the log: the entry at or after `pos` starts at or after `offset`.
 struct bookmark {
@@ -55,6 +56,7 @@ struct partition_feature {
         uint64_t next_sweep_ns;
         struct ox_gate gate; // for the work in proportion to a partition's producers: expiry and snapshots
     } room;
+    struct ox_gate upkeep;      // for checks and reads of configs, which many partitions begin together
     struct ox_metric suspended; // the partitions with reported.long_wait
 };
 
@@ -138,6 +140,7 @@ struct partition {
     } saved;
     struct {
         struct ox_timer timer;
+        struct ox_ticket ticket; // of a check that is due
         struct ox_op step;
         int64_t active_since_ms;  // when the ledger that takes appends got its first entry
         int64_t first_timestamp;  // of that entry; 0: unknown

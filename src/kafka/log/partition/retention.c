@@ -12,6 +12,7 @@
 #include "mledger/history.h"
 
 #define CHECK_MS_MIN 1000
+#define CHECK_WORK 5U // see io/gate.h
 #define SOURCES_WAIT_NS (3600 * OX_SEC)
 #define SOURCES_FREE_PARTS 10U // a bookie becomes read-only with half of that part free
 #define SPARED_MS_MAX (INT64_C(24) * 3600 * 1000)
@@ -554,9 +555,14 @@ static void check_report_wait(struct partition *p)
     p->reported.long_wait = is_long;
 }
 
-static void check_start(struct ox_timer *timer)
+static void check_start(struct ox_ticket *ticket)
 {
-    struct partition *p = CONTAINER_OF(timer, struct partition, upkeep.timer);
+    struct partition *p = CONTAINER_OF(ticket, struct partition, upkeep.ticket);
+    struct ox_timer *timer = &p->upkeep.timer;
+    struct ox_gate *gate = &partition_feature_of(p->pub.topic->shard)->upkeep;
+    if (!ox_gate_enter(gate, ticket))
+        return;
+    ox_gate_spend(gate, CHECK_WORK);
     p->upkeep.soon = false;
     if (!partition_is_open(p) || ox_op_pending(&p->upkeep.step)) {
         retention_check_soon(p);
@@ -570,10 +576,16 @@ static void check_start(struct ox_timer *timer)
     lowered_follow(p);
     if (!check_has_work(p))
         return;
+    ox_gate_spend(gate, CONFIG_READ_WORK);
     ox_topic_pin(p->pub.topic);
     p->upkeep.undone = p->undone;
     ox_op_init(&p->upkeep.step, timer->loop, check_act, "partition.check");
     log_config_read(p->pub.topic, &p->upkeep.step, &p->config, false);
+}
+
+static void check_due(struct ox_timer *timer)
+{
+    check_start(&CONTAINER_OF(timer, struct partition, upkeep.timer)->upkeep.ticket);
 }
 
 void retention_check_soon(struct partition *p)
@@ -609,5 +621,6 @@ void retention_init(struct partition *p)
     p->upkeep.configured_ms = partition_now_ms(p);
     p->upkeep.confirmed_ns = ox_now_ns(partition_loop(p));
     ox_list_init(&p->upkeep.deletions);
-    ox_timer_init(&p->upkeep.timer, partition_loop(p), check_start);
+    p->upkeep.ticket.admitted = check_start;
+    ox_timer_init(&p->upkeep.timer, partition_loop(p), check_due);
 }
