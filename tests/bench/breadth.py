@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 
 from breadth_cases import entries, meter  # also puts the tests' libraries on the path
 from breadth_cases.catalog import SCENES
-from breadth_cases.scene import Case, Scene
+from breadth_cases.scene import STORES, Case, Scene
 from breadth_cases.session import Session
 
 # isort: split
@@ -25,6 +25,7 @@ import console
 import setups
 from object_stores import use_dummy_credentials
 from report import Report
+from sites import PulsarCluster
 
 SIZE_RATIO, GROWTH_MAX, HOLD_MS_MAX = 10, 2, 50
 PEER_ROUNDS, PEER_SECONDS = 30, 15  # for its JIT compiler, whichever ends first
@@ -60,46 +61,62 @@ class Pages(contextlib.ExitStack):
     def show(self, session: Session, view: str, params: dict[str, str], text: str) -> None:
         self.tab.page.set_extra_http_headers(session.headers)
         try:
-            console.view_ms(self.tab, session.server, view, params, text)
+            console.view_ms(self.tab, session.front, view, params, text)
         finally:
             self.tab.page.goto("about:blank")  # an open page would go on polling
 
 
 @contextlib.contextmanager
-def started(scene: Scene, store: str) -> Iterator[Any]:
+def started(scene: Scene, store: str) -> Iterator[list[Any]]:
+    """Yields the servers that are measured."""
     settings = QUIET_CLIENTS, *scene.settings
+    shared = {name: value for name, value in (each.split("=") for each in settings) if name not in OWN_SETTINGS}
     if store == "embedded":
         with setups.BenchCluster(*settings, metadata="", storage="", logins=scene.logins) as cluster:
-            yield cluster.add().start(*cluster.settings)
-    elif store == "bucket":
+            yield [cluster.add().start(*cluster.settings)]
+    elif store in ("bucket", "pair"):
         with setups.MemoryCluster(*settings, logins=scene.logins) as cluster:
             cluster.bucket.delays = dict.fromkeys(setups.DELAYS, 0)  # waiting takes no CPU time
-            yield cluster.start(1)[0]
+            brokers = cluster.start(2 if store == "pair" else 1)
+            if store == "pair":  # the first is the leader, whose jobs thus have to ask the other
+                brokers[0].ctl("brokers", "drain", brokers[0].id, "--wait")
+            yield brokers[::-1]
+    elif store == "guest":
+        with (
+            setups.new_peers() as peers,
+            PulsarCluster(peers, peers.bookkeeper(peers.zookeeper(), "bookies", 1), **shared) as site,
+        ):
+            pulsar, guest = site.start_pulsar(), site.start_guest()
+            guest.pulsar = pulsar
+            yield [guest]
     else:
-        shared = {name: value for name, value in (each.split("=") for each in settings) if name not in OWN_SETTINGS}
         with setups.new_peers() as peers:
-            yield peers.kafka() if store == "kafka" else peers.standalone(**shared)
+            yield [peers.kafka() if store == "kafka" else peers.standalone(**shared)]
 
 
 def children_seconds() -> float:
     return sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
 
 
-def measure(session: Session, case: Case, rounds: int, holds: meter.Holds | None) -> Figures:
+def measure(session: Session, case: Case, rounds: int, holds: list[meter.Holds]) -> Figures:
     """A peer has no `holds`."""
-    pid, samples = session.server.process.pid, []
-    cpu = meter.cpu_seconds if holds else meter.java_cpu_seconds
+    pids, samples = [broker.process.pid for broker in session.brokers], []
+
+    def cpu() -> float:
+        return sum(map(meter.cpu_seconds if holds else meter.java_cpu_seconds, pids))
+
     most, deadline = rounds if holds or "needed" in case.flags else PEER_ROUNDS, time.monotonic() + PEER_SECONDS
     for session.i in range(1 if "single" in case.flags else most):
         if session.i >= rounds and time.monotonic() > deadline:
             break
-        broker, tool, began = cpu(pid), children_seconds(), time.monotonic()
+        broker, tool, began = cpu(), children_seconds(), time.monotonic()
         result = case.run(session)
         wall = time.monotonic() - began
-        meter.settle(pid, cpu, 0.3 if "once" in case.flags else 0.01)  # what builds a scene leaves more to do
-        samples.append((cpu(pid) - broker, children_seconds() - tool, wall))
+        meter.settle(pids, cpu, 0.3 if "once" in case.flags else 0.01)  # what builds a scene leaves more to do
+        samples.append((cpu() - broker, children_seconds() - tool, wall))
     units, answer = (result, 0) if isinstance(result, int) else (None, len(result or ""))
-    return Figures(*map(min, zip(*samples, strict=True)), holds.take() if holds else 0, units, answer)
+    held = max((each.take() for each in holds), default=0)
+    return Figures(*map(min, zip(*samples, strict=True)), held, units, answer)
 
 
 def play(
@@ -107,12 +124,12 @@ def play(
 ) -> Iterator[tuple[str, Figures | str]]:
     """Yields the items of Results. It ends after the failure of a case that others need."""
     with (
-        started(scene, store) as server,
+        started(scene, store) as brokers,
         setups.new_folder() as folder,
-        Session(server, size, folder, pages.show) as session,
+        Session(brokers, size, folder, pages.show) as session,
     ):
-        is_peer, pid = store == scene.peer, server.process.pid
-        holds = None if is_peer else session.enter_context(meter.watching(pid, session.connect_pulsar()))
+        watched = brokers if store in STORES else []
+        holds = [session.enter_context(meter.watching(b.process.pid, session.connect_pulsar(b))) for b in watched]
         for case in cases:
             try:
                 yield case.name, measure(session, case, rounds, holds)
@@ -165,8 +182,8 @@ def judge_limits(scene: Scene, store: str, results: Results, report: Report) -> 
 
 def chosen(scene: Scene, store: str, args: argparse.Namespace) -> tuple[list[Case], list[Case]]:
     """The cases to run, and those of them to show."""
-    cases = [case for case in scene.cases if case.runs_on(store)]
-    names = {case.name for case in cases if any(text in case.name for text in args.cases)}
+    cases = [case for case in scene.cases if store in (*scene.stores, scene.peer) and case.runs_on(store)]
+    names = {case.name for case in cases if case.matters_on(store) and any(text in case.name for text in args.cases)}
     names -= {name for name in names if any(text in name for text in args.skip)}
     names |= {limit.baseline for limit in scene.limits if limit.case in names}
     shown = [case for case in cases if case.name in names]
@@ -210,7 +227,7 @@ def main() -> int:
     parser.add_argument("--scenes", nargs="+", choices=SCENES, default=list(SCENES))
     parser.add_argument("--cases", nargs="+", default=[""], metavar="TEXT", help="those whose name has one of these")
     parser.add_argument("--skip", nargs="+", default=[], metavar="TEXT", help="but not one of these, such as console")
-    parser.add_argument("--stores", nargs="+", choices=("embedded", "bucket"), default=["embedded", "bucket"])
+    parser.add_argument("--stores", nargs="+", choices=STORES, default=list(STORES))
     parser.add_argument("--scale", type=float, default=1, help="multiplies both sizes")
     parser.add_argument("--rounds", type=int, choices=range(1, 11), default=3, help="of each case that can be repeated")
     parser.add_argument("--peers", action="store_true", help="also run Kafka and Pulsar, at the larger size")

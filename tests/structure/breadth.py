@@ -11,7 +11,7 @@ from breadth_cases.catalog import SCENES  # noqa: E402
 
 
 def findings():
-    timed = {entry for scene in SCENES.values() for case in scene.cases for entry in case.covers}
+    timed = {entry for scene in SCENES.values() for case in scene.cases for entry in case.covers + case.between}
     for entry in entries.ALL:
         if entry not in timed | untimed.UNTIMED:
             yield f"{entry}: add a case to tests/bench/breadth_cases, or a reason to its untimed.py"

@@ -4,5 +4,6 @@ import sys
 from pathlib import Path
 
 sys.path[:0] = [
-    str(Path(__file__).resolve().parents[2] / folder) for folder in ("lib", "interop", "kafka", "peers", "../tools")
+    str(Path(__file__).resolve().parents[2] / folder)
+    for folder in ("lib", "interop", "kafka", "peers", "guest", "../tools")
 ]

@@ -1,6 +1,8 @@
 """Many Kafka groups, many members of one group, and many transactions."""
 
+import base64
 import uuid
+from collections.abc import Callable
 
 from group_requests import payload, set_configs
 from protocol import Connection
@@ -10,7 +12,7 @@ from .kafka_topics import RECORD, create
 from .scene import Scene
 from .session import Session, until
 
-PARTITIONS = 4
+PARTITIONS, STATE_LOGS = 4, 16
 TIMEOUTS = {"session_timeout_ms": 600_000, "rebalance_timeout_ms": 600_000}
 
 groups = Scene("groups", 1000, peer="kafka")
@@ -27,8 +29,8 @@ def group_ids(session: Session) -> list[str]:
     return ["billing", *session.names("group")[1:]]
 
 
-def commit(group: str) -> dict[str, object]:
-    offsets = [{"partition_index": p} for p in range(PARTITIONS)]
+def commit(group: str, offset: int = 0) -> dict[str, object]:
+    offsets = [{"partition_index": p, "committed_offset": offset} for p in range(PARTITIONS)]
     return {"group_id": group, "topics": [{"name": "orders", "partitions": offsets}]}
 
 
@@ -37,6 +39,22 @@ def prepare(session: Session) -> None:
     write(session, PARTITIONS)
     session.kafka("FindCoordinator", 3, key="billing")
     session.kafka_all("OffsetFetch", 7, ({"group_id": f"load-{i}", "topics": None} for i in range(200)))
+
+
+def add_for_each_log(scene: Scene, name: str, flags: str, args: Callable[[Session], dict[str, object]]) -> None:
+    """Adds a request that another broker sends to each of a coordinator's state logs."""
+
+    def run(session: Session) -> None:
+        values = args(session)
+        for log in range(STATE_LOGS):
+            session.internal(name, log=log, topic="orders", **values)
+
+    scene.add(f"{name}, from another broker", run, [f"POST brokers/internal/{name}"], flags)
+
+
+def rewind(session: Session) -> dict[str, object]:
+    topic_id = session.kafka("Metadata", 12, topics=[{"name": "orders"}]).topics[0].topic_id
+    return {"id": base64.urlsafe_b64encode(topic_id).decode().rstrip("="), "partition": session.i, "offset": 0}
 
 
 groups.add("a topic, and the coordinators", prepare, [], "once")
@@ -73,8 +91,23 @@ groups.calls(r"""
     oxbowctl groups delete group-00001$i
 """)
 groups.idle()
+
+
+@groups.case("OffsetCommit of all groups, at the end", "OffsetCommit", "each once")
+def catch_up(session: Session) -> None:
+    session.kafka_all("OffsetCommit", 8, (commit(group, 1) for group in group_ids(session)))
+
+
+add_for_each_log(groups, "mirror-rewind", "each single", rewind)
 groups.kafka("DeleteGroups", 2, "each once", lambda s: {"groups_names": [g for g in group_ids(s) if "-00001" not in g]})
 groups.calls("oxbowctl undo list --all")
+
+
+@groups.case("oxbowctl undo apply, of DeleteGroups", "oxbowctl undo apply", "each single")
+def undelete_groups(session: Session) -> None:
+    session.ctl(f"oxbowctl undo apply {session.rest('GET', 'undo').json()['entries'][0]['id']}")
+
+
 groups.kafka(
     "DeleteTopics, with its offsets", 6, "each single", lambda _: {"topics": [{"name": "orders"}], "timeout_ms": 60_000}
 )
@@ -178,12 +211,22 @@ members.kafka(
         "topics": [{"topic_id": s.values["topic id"], "partitions": [{"partition": p} for p in range(2 * s.n)]}],
     },
 )
+
+
+@members.case("the coordinator of a group without members", flags="once")
+def find_empty_group(session: Session) -> None:
+    """In a pair, the other broker leads half of the partitions."""
+    if session.front is not session.server:
+        session.hand_over()
+    session.values["empty"] = session.local_group("empty")
+
+
 members.kafka(
     "AlterShareGroupOffsets",
     0,
     "each needed",
     lambda s: {
-        "group_id": "shared-empty",
+        "group_id": s.values["empty"],
         "topics": [{"topic_name": "orders", "partitions": [{"partition_index": p} for p in range(2 * s.n)]}],
     },
 )
@@ -191,7 +234,7 @@ members.kafka(
     "DeleteShareGroupOffsets",
     0,
     "each single",
-    lambda _: {"group_id": "shared-empty", "topics": [{"topic_name": "orders"}]},
+    lambda s: {"group_id": s.values["empty"], "topics": [{"topic_name": "orders"}]},
 )
 
 
@@ -261,6 +304,7 @@ def abort_by_marker(session: Session) -> None:
     session.kafka("WriteTxnMarkers", 1, markers=[marker | {"topics": [{"name": "orders", "partition_indexes": [0]}]}])
 
 
+add_for_each_log(transactions, "transaction-search", "each", lambda _: {"producers": [1 << 60]})
 add_step("EndTxn", 3, committed=False)
 
 
@@ -282,3 +326,11 @@ def transact(session: Session) -> None:
     assert not producer.init()
     for _ in range(session.n):
         assert not producer.write(b"value") and not producer.end(commit=True)
+
+
+@transactions.case("each producer opens another transaction", flags="each once oxbow")
+def reopen(session: Session) -> None:
+    add_partitions(session)
+
+
+add_for_each_log(transactions, "transaction-fence", "each single", lambda _: {})

@@ -148,6 +148,31 @@ topics.calls(r"""
     console topic?name=orders Kafka lag.*Published
     each: console group?name=billing orders
 """)
+topics.calls("""
+    once pair: oxbowctl brokers undrain $front
+    each once pair: oxbowctl brokers drain $broker --wait
+    once pair: DELETE ownership/brokers/$broker/drain
+    each once pair: PUT ownership/brokers/$front/drain
+    each once pair: oxbowctl brokers drain $front --wait
+""")
+
+
+@topics.case("a replicator describes a new topic", "PUT {topic}/kafka/source")
+def describe_source(session: Session) -> None:
+    description = {"cluster": "east", "partitions": 1, "own": {"retention.ms": "864000000"}}
+    session.rest("PUT", "persistent/public/default/replicated-$i/kafka/source", description)
+
+
+@topics.case("another broker asks what is not replicated", "POST brokers/internal/unreplicated")
+def ask_unreplicated(session: Session) -> None:
+    session.internal("unreplicated", topic="persistent://public/default/orders-partition-0", cursor="pulsar.repl.east")
+
+
+@topics.case("another broker has a partition read its configs again", "POST brokers/internal/configure-partition")
+def ask_configure(session: Session) -> None:
+    session.internal("configure-partition", topic="persistent://public/default/orders-partition-0")
+
+
 topics.idle()
 topics.kafka("DeleteRecords", 2, "each once", delete_records)
 topics.kafka("OffsetDelete", 0, "each single", delete_offsets)

@@ -10,6 +10,7 @@ from .scene import Limit, Scene
 from .session import Session, until
 
 TOPIC = full("orders")
+AUDIT = {"topic": TOPIC, "subscription": "audit"}
 ACKS = 20
 ONE_LEDGER = ("managedLedgerMaxEntriesPerLedger=1000000000",)  # so that ids need no list of ledgers
 
@@ -223,15 +224,15 @@ def begin(session: Session) -> None:
     session.values |= {"most": ids[-1]["txnid_most_bits"], "least": ids[-1]["txnid_least_bits"], "timeout": 0}
 
 
-def add_step(entry: str, name: str, **values: object) -> None:
-    def run(session: Session) -> None:
-        session.pulsar_all(name, (transaction | values for transaction in session.values["open"]))
+def add_step(entry: str, name: str, every: int = 1, **values: object) -> None:
+    def run(session: Session) -> int:
+        return len(session.pulsar_all(name, (each | values for each in session.values["open"][::every])))
 
     transactions.add(entry, run, [entry], "each once")
 
 
 add_step("ADD_PARTITION_TO_TXN", "add_partition_to_txn", partitions=[TOPIC])
-add_step("ADD_SUBSCRIPTION_TO_TXN", "add_subscription_to_txn", subscription=[{"topic": TOPIC, "subscription": "audit"}])
+add_step("ADD_SUBSCRIPTION_TO_TXN", "add_subscription_to_txn", subscription=[AUDIT])
 
 
 @transactions.case("SEND and ACK in transactions", "SEND, ACK", "each once")
@@ -273,4 +274,13 @@ def abort(session: Session) -> None:
     )
 
 
+@transactions.case("a tenth more, begun through another broker", "POST brokers/internal/transaction", "single")
+def begin_for_peer(session: Session) -> int:
+    for _ in range(count := 1 + session.n // 10):
+        session.internal("transaction", verb="begin", most=0, least=0, timeoutMs=600_000, participants=[])
+    return count
+
+
+add_step("END_TXN_ON_PARTITION", "end_txn_on_partition", every=10, topic=TOPIC, txn_action=0)
+add_step("END_TXN_ON_SUBSCRIPTION", "end_txn_on_subscription", every=10, subscription=AUDIT, txn_action=0)
 add_step("END_TXN", "end_txn", txn_action=0)

@@ -33,14 +33,17 @@ def java_cpu_seconds(pid: int) -> float:
     return sum(threads.values()) / 1e9
 
 
-def settle(pid: int, cpu: Callable[[int], float], quiet_seconds: float) -> None:
+def is_asleep(pid: int) -> bool:
+    return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] == "S"
+
+
+def settle(pids: list[int], cpu: Callable[[], float], quiet_seconds: float) -> None:
     """Waits for the work that goes on after an answer. A thread that waits for a CPU is not idle."""
     deadline = time.monotonic() + SETTLE_SECONDS_MAX
     while time.monotonic() < deadline:
-        before = cpu(pid)
+        before = cpu()
         time.sleep(quiet_seconds)
-        state = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
-        if state == "S" and cpu(pid) - before < min(quiet_seconds * QUIET_SHARE, QUIET_CPU_SECONDS_MAX):
+        if all(map(is_asleep, pids)) and cpu() - before < min(quiet_seconds * QUIET_SHARE, QUIET_CPU_SECONDS_MAX):
             return
 
 

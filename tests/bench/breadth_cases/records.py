@@ -12,7 +12,7 @@ from .scene import Limit, Scene
 from .session import Session, until
 
 KCAT_PRODUCE = "-P -p 0 -X batch.size=16384 -X acks=all -t"
-SEARCHES, SHARE_MEMBERS, ACCEPT = 100, 5, 1
+SEARCHES, SHARE_MEMBERS, ACCEPT, REJECT = 100, 5, 1, 3
 COMPACTED = {"cleanup.policy": "compact", "segment.ms": 100, "min.cleanable.dirty.ratio": 0}
 
 records = Scene("records", 100_000, peer="kafka", settings=("schemaRegistryPort=0",))
@@ -134,11 +134,10 @@ def produce_with_tool(session: Session) -> int:
 records.limits.append(Limit("oxbowctl produce", "tool", 1.5, "Produce with kcat"))
 
 
-def share(session: Session, count: int) -> int:
-    """The members take turns. Each fetches, and then accepts what it got."""
-    group = f"shared-{count}"
-    set_configs(session.kafka_connection, group, {"share.auto.offset.reset": "earliest"})
-    session.kafka("FindCoordinator", 3, key=group)
+def share(session: Session, count: int, total: int, answer: int, configs: dict[str, str]) -> int:
+    """The members take turns. Each fetches, and then gives that answer to what it got, until they have `total`."""
+    group = session.local_group(f"shared-{count}-{answer}")
+    set_configs(session.kafka_connection, group, {"share.auto.offset.reset": "earliest"} | configs)
     joining = {"group_id": group, "member_id": str(uuid.uuid4()), "subscribed_topic_names": ["orders"]}
 
     def is_assigned() -> bool:
@@ -148,14 +147,14 @@ def share(session: Session, count: int) -> int:
 
     until(is_assigned, "an assignment")
     members = [{"group_id": group, "member_id": str(uuid.uuid4()), "share_session_epoch": 0} for _ in range(count)]
-    accepted, turn, deadline = 0, 0, time.monotonic() + 300
-    while accepted < session.n:
+    taken, turn, deadline = 0, 0, time.monotonic() + 300
+    while taken < total:
         assert time.monotonic() < deadline
-        accepted, turn = accepted + take_and_accept(session, members[turn % count]), turn + 1
-    return session.n
+        taken, turn = taken + take(session, members[turn % count], answer), turn + 1
+    return taken
 
 
-def take_and_accept(session: Session, member: dict[str, object]) -> int:
+def take(session: Session, member: dict[str, object], answer: int) -> int:
     def call(api: str, acks: list[object], **fields: object) -> object:
         wanted = [{"topic_id": session.values["topic id"], "partitions": [{"acknowledgement_batches": acks}]}]
         response = session.kafka(api, 1, topics=wanted, **member, **fields)
@@ -169,14 +168,34 @@ def take_and_accept(session: Session, member: dict[str, object]) -> int:
     if ranges:
         call(
             "ShareAcknowledge",
-            [{"first_offset": a, "last_offset": b, "acknowledge_types": [ACCEPT]} for a, b in ranges],
+            [{"first_offset": a, "last_offset": b, "acknowledge_types": [answer]} for a, b in ranges],
         )
     return sum(last - first + 1 for first, last in ranges)
 
 
 @records.case("ShareFetch and ShareAcknowledge, by 5 and by 50 members", "ShareFetch, ShareAcknowledge", "single")
 def share_records(session: Session) -> int:
-    return share(session, max(1, SHARE_MEMBERS * session.n // records.size))
+    return share(session, max(1, SHARE_MEMBERS * session.n // records.size), session.n, ACCEPT, {})
+
+
+@records.case("a dead-letter topic", flags="once oxbow")
+def create_letters(session: Session) -> None:
+    def bundle(name: str) -> str:
+        return session.rest("GET", f"/lookup/v2/topic/persistent/public/default/{name}-partition-0/bundle").text
+
+    name = next(name for number in range(100) if bundle(name := f"dlq.{number}") != bundle("orders"))
+    create(session, name, {"errors.deadletterqueue.group.enable": "true"})
+    session.values["letters"] = name
+    if session.front is not session.server:
+        session.hand_over(bundle(name))
+
+
+@records.case("ShareAcknowledge, rejecting a tenth as dead letters", "ShareAcknowledge", "single oxbow")
+def reject_records(session: Session) -> int:
+    name = session.values["letters"]
+    count = share(session, 1, session.n // 10, REJECT, {"errors.deadletterqueue.topic.name": name})
+    until(lambda: int(session.kcat(f"-Q -t {name}:0:-1").split()[-1]) >= count, "the dead letters")
+    return count
 
 
 def add_validation(name: str, config: str) -> None:

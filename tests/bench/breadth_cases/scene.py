@@ -9,6 +9,7 @@ A case has flags:
   once    both `needed` and `single`
   oxbow   the peer lacks the feature
   bucket  it needs a bucket and PostgreSQL; `embedded` is the opposite
+  pair    it needs two brokers
 """
 
 import dataclasses
@@ -22,7 +23,9 @@ from .session import Session
 from .untimed import UNTIMED
 
 IDLE_SECONDS = 62
-FLAGS = {"each", "needed", "single", "once", "oxbow", "bucket", "embedded"}
+FLAGS = {"each", "needed", "single", "once", "oxbow", "bucket", "embedded", "pair"}
+# For each of Oxbow's set-ups, the flags of the cases that it cannot run.
+STORES = {"embedded": {"bucket", "pair"}, "bucket": {"embedded", "pair"}, "pair": {"embedded"}, "guest": set()}
 PULSARS_ROUTES = {re.sub(r"\{\w+\}", "*", path) for path in entries.read("pulsar_routes.json")["routes"]} | {"/metrics"}
 type Run = Callable[[Session], int | str | bytes | None]
 
@@ -34,6 +37,7 @@ class Case:
     covers: list[str]  # the entries that it times. Without any, it only prepares other cases or is their baseline
     flags: set[str]
     peer_share: float = 0.5  # of the peer's CPU time
+    between: list[str] = dataclasses.field(default_factory=list)  # the entries that it makes a pair of brokers send
 
     def __post_init__(self) -> None:
         assert self.flags <= FLAGS and set(self.covers) <= set(entries.ALL), self
@@ -41,11 +45,15 @@ class Case:
             self.flags |= {"needed", "single"}
 
     def runs_on(self, store: str) -> bool:
-        """The store is "embedded", "bucket", or the name of a peer."""
-        if store in ("embedded", "bucket"):
-            return not self.flags & {"embedded", "bucket"} - {store}
+        """The store is one of STORES, or the name of a peer."""
+        if store in STORES:
+            return not self.flags & STORES[store]
         has = {"kafka": entries.KAFKA.__contains__, "pulsar": pulsar_has}[store]
-        return not self.flags & {"oxbow", "embedded", "bucket"} and all(map(has, self.covers))
+        return not self.flags & {"oxbow", "embedded", "bucket", "pair"} and all(map(has, self.covers))
+
+    def matters_on(self, store: str) -> bool:
+        """A pair of brokers does not repeat what one of them does alone."""
+        return store != "pair" or bool(self.between) or "pair" in self.flags
 
 
 class Limit(NamedTuple):
@@ -71,6 +79,7 @@ class Scene:
     peer: str = ""
     logins: bool = False
     settings: tuple[str, ...] = ()
+    stores: tuple[str, ...] = ("embedded", "bucket", "pair")
     cases: list[Case] = dataclasses.field(default_factory=list)
     limits: list[Limit] = dataclasses.field(default_factory=list)
 

@@ -56,16 +56,22 @@ def errors(value: object) -> set[int]:
 
 
 class Session(contextlib.ExitStack):
-    """`n` is the scene's size, and `i` the round of the running case. Cases leave what others need in `values`."""
+    """`n` is the scene's size, and `i` the round of the running case. Cases leave what others need in `values`.
 
-    def __init__(self, server: Any, n: int, folder: Path, show: Callable[..., object]) -> None:
+    Kafka's and Pulsar's clients use the first of the `brokers`, which is `server`. REST, oxbowctl and the console use
+    the last, which is `front`.
+    """
+
+    def __init__(self, brokers: list[Any], n: int, folder: Path, show: Callable[..., object]) -> None:
         super().__init__()
-        self.server, self.n, self.i, self.folder, self.show = server, n, 0, folder, show
-        self.headers = getattr(server, "headers", {})
+        self.brokers, self.server, self.front = brokers, brokers[0], brokers[-1]
+        self.n, self.i, self.folder, self.show = n, 0, folder, show
+        self.headers = getattr(self.server, "headers", {})
         self.token = self.headers.get("Authorization", "").removeprefix("Bearer ")
         self.values: dict[str, Any] = NAMES | {"n": n, "half": n // 2, "folder": folder}
-        if hasattr(server, "web_url"):
-            self.values["broker"] = server.web_url.removeprefix("http://")
+        if hasattr(self.server, "web_url"):
+            self.values["broker"] = self.server.web_url.removeprefix("http://")
+            self.values["front"] = self.front.web_url.removeprefix("http://")
         self.ids = itertools.count(1)
 
     def fill(self, text: str) -> str:
@@ -76,13 +82,30 @@ class Session(contextlib.ExitStack):
 
     def rest(self, method: str, path: str, body: object = "") -> Answer:
         """A body that is no string is sent as JSON."""
-        url = self.server.web_url + self.fill(re.sub(r"\{(\w+)\}", r"${\1}", entries.whole(path)))
+        url = self.front.web_url + self.fill(re.sub(r"\{(\w+)\}", r"${\1}", entries.whole(path)))
         text = self.fill(body) if isinstance(body, str) else json.dumps(body)
         return request(method, url, text or None, self.headers | (JSON if text else {}), timeout=PATIENCE).ok()
 
+    def internal(self, name: str, **args: object) -> None:
+        """Sends a request as another broker would. Its status is 200 even if it fails."""
+        answer = self.rest("POST", f"brokers/internal/{name}", args).json()
+        assert answer["error"] == "OK", answer
+
+    def hand_over(self, *bundles: str) -> None:
+        """Transfers bundles of public/default, by default every second, to the front of a pair."""
+        boundaries = self.rest("GET", "{namespace}/bundles").json()["boundaries"]
+        self.rest("DELETE", "ownership/brokers/$front/drain")
+        for bundle in bundles or list(map("_".join, itertools.pairwise(boundaries)))[::2]:
+            self.rest("PUT", f"{{namespace}}/{bundle}/unload?destinationBroker=$front")
+
+    def local_group(self, prefix: str) -> str:
+        """The name of a group whose coordinator is `server`."""
+        found = self.kafka("FindCoordinator", 4, coordinator_keys=[f"{prefix}-{i}" for i in range(20)]).coordinators
+        return next(each.key for each in found if self.server.bootstrap.endswith(f":{each.port}"))
+
     def ctl(self, command: str, **options: Any) -> str:
         words = shlex.split(self.fill(command.replace("127.0.0.1:8080", "$broker")))[1:]
-        return self.server.ctl(*words, **{"cwd": self.folder, "timeout": PATIENCE} | options).stdout
+        return self.front.ctl(*words, **{"cwd": self.folder, "timeout": PATIENCE} | options).stdout
 
     def kcat(self, words: str, stdin: bytes = b"") -> bytes:
         command = ["kcat", "-q", "-b", self.server.bootstrap, *shlex.split(self.fill(words))]
@@ -117,14 +140,15 @@ class Session(contextlib.ExitStack):
             for fields, response in zip(window, [connection.response(ticket) for ticket in tickets], strict=True):
                 deadline = time.monotonic() + PATIENCE / 10
                 while found := errors(response):
-                    assert found <= NOT_YET and time.monotonic() < deadline, f"{api}: {[Error(c) for c in found]}"
+                    why = f"{api}: {[Error(code) for code in found]} {getattr(response, 'error_message', '') or ''}"
+                    assert found <= NOT_YET and time.monotonic() < deadline, why
                     time.sleep(0.05)
                     response = connection.call(api, version, **fields)
                 responses.append(response)
         return responses
 
-    def connect_pulsar(self) -> rawpulsar.Connection:
-        connection = rawpulsar.Connection("127.0.0.1", self.server.port, PATIENCE)
+    def connect_pulsar(self, broker: Any = None) -> rawpulsar.Connection:
+        connection = rawpulsar.Connection("127.0.0.1", (broker or self.server).port, PATIENCE)
         login = {"auth_method_name": "token", "auth_data": self.token.encode()} if self.token else {}
         assert connection.connect(**login).name == "connected"
         return connection

@@ -4,7 +4,6 @@ from . import entries
 
 # By the benchmark that times them.
 ELSEWHERE = {
-    "guest.py": ["POST pulsar/(take|give-back)", "oxbowctl pulsar (take|give-back)"],
     "metadata.py": ["POST metadata/move", "oxbowctl metadata move"],
     "moves.py": ["POST bookie-clusters/(pause|resume)", "oxbowctl storage (pause|resume)"],
     "schema_registry.py": ["oxbowctl registry take-over"],
@@ -36,16 +35,8 @@ SIZELESS = {
 }
 # These have a size, and nothing times them yet.
 GAPS = {
-    "Only another broker sends it, and the scenes have one broker.": [
-        "POST (brokers|bookie-clusters)/internal/*",
-        "(END_TXN_ON_PARTITION|END_TXN_ON_SUBSCRIPTION|WriteMirrorStates|PUT {topic}/kafka/source)",
-    ],
-    "It needs a second broker.": ["* ownership/brokers/{broker}/drain", "oxbowctl brokers (drain|undrain)"],
-    "It needs a mirror of a source with ACLs.": ["POST kafka/acls/adopt", "oxbowctl acls adopt"],
-    "It needs Pulsar, or bookies.": [
-        "(GET pulsar/*|POST pulsar/finish|POST bookie-clusters/hand-back/{name}|console pulsar)",
-        "oxbowctl (pulsar (check|status|finish)|storage hand-back)",
-    ],
+    "It needs two brokers, and two clusters of bookies.": ["POST bookie-clusters/internal/promote-cursor"],
+    "It needs two brokers, and a storage that has lost ledgers.": ["POST bookie-clusters/internal/give-up"],
 }
 PATTERNS = [pattern for table in (ELSEWHERE, SIZELESS, GAPS) for patterns in table.values() for pattern in patterns]
 UNTIMED = {entry for pattern in PATTERNS for entry in entries.matching(pattern)}
