@@ -12,12 +12,13 @@
 #include "client/http/call.h"
 #include "kafka/fixture.h"
 #include "mledger/rename.h"
+#include "transactions/transactions.h"
 
 #define FEW 300
 #define MANY 1500
 #define TRIP_NS (10 * OX_MS)
 
-static size_t json_allocations;
+static size_t json_allocations, json_releases;
 
 struct scene {
     struct kafka_world w;
@@ -26,13 +27,21 @@ struct scene {
     size_t listings; // of a namespace's topics, for the last request
     size_t calls;    // of the metadata store, likewise
     size_t peak;     // the most allocations of one of its loop iterations
+    size_t released; // likewise, the most releases
     json_t *answer;
+    struct ox_transactions *coordinators;
 };
 
 static void *count_allocation(size_t size)
 {
     json_allocations++;
     return malloc(size);
+}
+
+static void count_release(void *memory)
+{
+    json_releases++;
+    free(memory);
 }
 
 static void count_listing(struct ox_meta_memory_faults *f, bool, const char *path, struct ox_meta_fault *)
@@ -58,6 +67,9 @@ static int scene_teardown(void **state)
     struct scene *t = *state;
     rig_settle(&t->w.rig);
     ox_admin_close(t->admin);
+    if (t->coordinators)
+        rig_stop_shard(&t->w.rig);
+    ox_transactions_free(t->coordinators);
     kafka_world_fini(&t->w);
     json_decref(t->answer);
     ox_free(t);
@@ -73,12 +85,13 @@ static size_t scene_get(struct scene *t, const char *target)
     OX_CLEANUP(ox_http_call_fini)
     struct ox_http_call call = {};
     rig_op(&t->w.rig, &call.op);
-    t->listings = t->calls = t->peak = 0;
+    t->listings = t->calls = t->peak = t->released = 0;
     ox_http_call(ox_sim_net(t->w.rig.node), &call, "GET", url, NULL);
     while (ox_op_pending(&call.op)) {
-        size_t before = json_allocations;
+        size_t before = json_allocations, released = json_releases;
         assert_true(ox_sim_step(t->w.rig.sim));
         t->peak = OX_MAX(t->peak, json_allocations - before);
+        t->released = OX_MAX(t->released, json_releases - released);
     }
     assert_int_equal(call.status, HTTP_OK);
     json_decref(t->answer);
@@ -300,7 +313,13 @@ static size_t transactions_peak(struct scene *t, size_t from, size_t count)
     }
     size_t peak = scene_get(t, "/admin/v2/transactions");
     assert_int_equal(ox_json_int(t->answer, "total"), count);
-    return peak;
+    assert_int_equal(scene_count(t, "transactions"), OX_MIN(count, 1000));
+    json_int_t previous = 0;
+    OX_JSON_EACH(json_object_get(t->answer, "transactions"), row) {
+        assert_true(ox_json_int(row, "startedAt") >= previous);
+        previous = ox_json_int(row, "startedAt");
+    }
+    return peak + t->released;
 }
 
 static void test_open_transactions_are_listed_in_slices(void **state)
@@ -369,11 +388,34 @@ static void test_a_namespace_clears_and_unsubscribes_its_topics_side_by_side(voi
     }
 }
 
+static size_t pulsar_transactions_peak(struct scene *t, size_t from, size_t count)
+{
+    for (size_t i = from; i < count; i++) {
+        struct ox_txn_request begin = {.verb = OX_TXN_BEGIN, .timeout_ms = 600000};
+        rig_op(&t->w.rig, &begin.op);
+        ox_txn_request(&t->w.rig.shard, &begin);
+        assert_int_equal(rig_wait(&t->w.rig, &begin.op), OX_OK);
+    }
+    size_t slow = scene_get(t, "/admin/v3/transactions/slowTransactions/0");
+    slow += t->released;
+    assert_int_equal(json_object_size(t->answer), count);
+    return OX_MAX(slow, transactions_peak(t, count, count));
+}
+
+static void test_open_transactions_of_pulsar_are_listed_in_slices(void **state)
+{
+    struct scene *t = *state;
+    t->w.rig.shard.config.transactions = true;
+    t->coordinators = ox_transactions_new(&t->w.rig.shard);
+    size_t few = pulsar_transactions_peak(t, 0, FEW);
+    assert_in_range(pulsar_transactions_peak(t, FEW, MANY), 1, 2 * few);
+}
+
 #define SCENE_TEST(test) cmocka_unit_test_setup_teardown(test, scene_setup, scene_teardown)
 
 int main(void)
 {
-    json_set_alloc_funcs(count_allocation, free);
+    json_set_alloc_funcs(count_allocation, count_release);
     const struct CMUnitTest tests[] = {
         SCENE_TEST(test_the_summary_of_a_topic_is_made_in_slices),
         SCENE_TEST(test_only_the_first_page_of_topics_lists_them),
@@ -384,6 +426,7 @@ int main(void)
         SCENE_TEST(test_an_entry_is_found_after_a_restore_has_renamed_its_topic),
         SCENE_TEST(test_open_transactions_are_listed_in_slices),
         SCENE_TEST(test_a_namespace_clears_and_unsubscribes_its_topics_side_by_side),
+        SCENE_TEST(test_open_transactions_of_pulsar_are_listed_in_slices),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -26,6 +26,7 @@ static void job_done(struct ox_seq *s, enum ox_err err)
     json_decref(job->coordinators);
     json_decref(job->rows);
     json_decref(job->warnings);
+    json_decref(job->by_id);
     json_decref(job->call.result);
     ox_free(job->calls);
     ox_free(job);
@@ -39,7 +40,8 @@ void txn_job_start(struct admin_request *r, json_t *give_args, ox_step_fn first)
                             .args = give_args,
                             .coordinators = json_array(),
                             .rows = json_array(),
-                            .warnings = json_array()};
+                            .warnings = json_array(),
+                            .by_id = json_object()};
     job->started_ns = ox_now_ns(job->shard->loop);
     ox_seq_start(&job->seq, job->shard->loop, "admin.transactions", first, job_done);
 }
@@ -117,6 +119,28 @@ ox_step txn_job_ask_brokers(struct txn_job *job, const struct ox_peer_service *s
     ox_seq_bind(&job->seq, &job->call.op, service->name);
     ox_peer_call_everywhere(job->shard, &job->call, service, context, json_copy(job->args));
     return OX_WAIT(&job->seq, next);
+}
+
+bool txn_job_consume(struct txn_job *job, json_t *items, void (*visit)(struct txn_job *job, json_t *item))
+{
+    for (size_t rows = 0; job->visited < json_array_size(items); rows++, job->visited++) {
+        if (rows == TXN_ROWS_A_TURN)
+            return false;
+        visit(job, json_array_get(items, job->visited));
+        json_array_set_new(items, job->visited, json_null());
+    }
+    job->visited = 0;
+    return true;
+}
+
+void txn_job_gather(struct txn_job *job)
+{
+    json_decref(job->call.result);
+    job->call.result = json_array();
+    OX_JSON_EACH(job->coordinators, c) {
+        json_array_extend(job->call.result, json_object_get(c, "transactions"));
+        json_object_del(c, "transactions");
+    }
 }
 
 bool txn_path_id(struct admin_request *r, struct ox_txn_id *ret)

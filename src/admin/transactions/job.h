@@ -14,10 +14,13 @@ struct txn_job {
     json_t *args;            // for the services; `most` selects one coordinator
     json_t *coordinators;    // the answers of those that gave one, in order
     json_t *rows, *warnings; // arrays for the steps
+    json_t *by_id;           // an object for the steps
+    size_t total;            // for the steps
     uint64_t started_ns;
     struct ox_peer_call call;
     struct ox_peer_call *calls; // to the coordinators, in order
     size_t call_count;
+    size_t visited;                      // private
     ox_step_fn next;                     // private
     struct ox_partitions_get partitions; // private
 };
@@ -35,6 +38,11 @@ void txn_job_start(struct admin_request *r, json_t *give_args, ox_step_fn first)
 ox_step txn_job_ask_coordinators(struct txn_job *job, ox_step_fn next);
 // Asks all brokers, and then runs `next`, also after an error. It finds their rows in job->call.result.
 ox_step txn_job_ask_brokers(struct txn_job *job, const struct ox_peer_service *service, void *context, ox_step_fn next);
+// Visits the next items of an array, and replaces each with null, so that the release is divided too. False if items are
+// left: then sleep, and repeat the call. One array is visited at a time.
+bool txn_job_consume(struct txn_job *job, json_t *items, void (*visit)(struct txn_job *job, json_t *item)) OX_CHECKED;
+// Takes the transactions out of the coordinators' answers, into job->call.result.
+void txn_job_gather(struct txn_job *job);
 // Reads an id from the last two segments of the path. False: the request has been answered.
 bool txn_path_id(struct admin_request *r, struct ox_txn_id *ret) OX_CHECKED;
 

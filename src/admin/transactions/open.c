@@ -1,9 +1,9 @@
 // open.c - lists the open transactions of both protocols, and aborts one.
-#include <stdlib.h>
 #include <string.h>
 
 #include "admin/kafka/listener.h"
 #include "admin/transactions/job.h"
+#include "base/sets/search.h"
 #include "kafka/txn/manage.h"
 
 #define LIST_ROWS_MAX 1000u
@@ -40,66 +40,97 @@ static json_t *row_of_pulsar(const json_t *metadata)
     return row;
 }
 
-// Adds the transactions that no coordinator has listed, except those that have begun since the coordinators were asked.
-static void list_add_unknown(struct txn_job *job, json_int_t now_ms)
+// job->rows has the oldest rows in their order, and job->by_id every id. Its value is null unless the state is UNKNOWN.
+static void list_keep(struct txn_job *job, json_t *row)
 {
-    json_int_t asked_ms = (json_int_t)((ox_now_ns(job->shard->loop) - job->started_ns) / OX_MS);
-    json_auto_t *by_id = json_object();
-    OX_JSON_EACH(job->rows, row)
-        json_object_set(by_id, ox_json_text_or(row, "producer", ox_json_text(row, "id")), row);
-    OX_JSON_EACH(job->call.result, held) {
-        const char *id = ox_json_text_or(held, "id", "");
-        json_t *row = json_object_get(by_id, id);
-        if (!row && ox_json_int(held, "ageMs") > asked_ms) {
-            row = json_pack("{s:s?, s:s, s:s, s:I, s:[], s:[]}", "protocol", ox_json_text(held, "protocol"), "id", id,
-                            "state", "UNKNOWN", "startedAt", now_ms - ox_json_int(held, "ageMs"), "topics", "acknowledges");
-            json_array_append_new(job->rows, row);
-            json_object_set(by_id, id, row);
-        }
-        if (ox_json_text_is(row, "state", "UNKNOWN"))
-            row_add_topic(row, ox_json_text(held, "subscription") ? "acknowledges" : "topics",
-                          ox_json_text_or(held, "topic", ""));
-    }
+    json_int_t started_ms = ox_json_int(row, "startedAt");
+    size_t at = OX_LOWER_BOUND(i, json_array_size(job->rows),
+                               ox_json_int(json_array_get(job->rows, i), "startedAt") <= started_ms);
+    json_array_insert(job->rows, at, row);
+    json_array_remove(job->rows, LIST_ROWS_MAX);
+    job->total++;
 }
 
-static int row_compare(const void *left, const void *right)
+static void list_add(struct txn_job *job, json_t *row)
 {
-    json_int_t a = ox_json_int(*(json_t *const *)left, "startedAt"),
-               b = ox_json_int(*(json_t *const *)right, "startedAt");
-    return (a > b) - (a < b);
+    json_object_set_new(job->by_id, ox_json_text_or(row, "producer", ox_json_text(row, "id")), json_null());
+    json_object_del(row, "producer");
+    list_keep(job, row);
+}
+
+static void list_add_pulsar(struct txn_job *job, json_t *metadata)
+{
+    json_auto_t *row = row_of_pulsar(metadata);
+    list_add(job, row);
+}
+
+// Adds a transaction that no coordinator has listed, unless it has begun since the coordinators were asked.
+static void list_add_unknown(struct txn_job *job, json_t *held)
+{
+    struct ox_loop *loop = job->shard->loop;
+    json_int_t asked_ms = (json_int_t)((ox_now_ns(loop) - job->started_ns) / OX_MS),
+               age_ms = ox_json_int(held, "ageMs");
+    const char *id = ox_json_text_or(held, "id", "");
+    json_t *row = json_object_get(job->by_id, id);
+    if (!row && age_ms > asked_ms) {
+        row = json_pack("{s:s?, s:s, s:s, s:I, s:[], s:[]}", "protocol", ox_json_text(held, "protocol"), "id", id,
+                        "state", "UNKNOWN", "startedAt", (json_int_t)ox_wall_ms(loop) - age_ms, "topics", "acknowledges");
+        list_keep(job, row);
+        json_object_set_new(job->by_id, id, row);
+    }
+    if (json_is_object(row))
+        row_add_topic(row, ox_json_text(held, "subscription") ? "acknowledges" : "topics",
+                      ox_json_text_or(held, "topic", ""));
+}
+
+static void list_write(struct txn_job *job, json_t *row)
+{
+    json_int_t age_ms = (json_int_t)ox_wall_ms(job->shard->loop) - ox_json_int(row, "startedAt");
+    json_object_set_new(row, "ageMs", json_integer(OX_MAX(age_ms, 0)));
+    admin_adds(job->r, row == json_array_get(job->rows, 0) ? "" : ",");
+    admin_add_json(job->r, row);
 }
 
 static ox_step list_answer(struct ox_seq *s)
 {
     struct txn_job *job = txn_job_of(s);
-    json_int_t now_ms = (json_int_t)ox_wall_ms(s->loop);
-    list_warn(job, "transactions that no coordinator knows");
-    list_add_unknown(job, now_ms);
-    size_t total = json_array_size(job->rows);
-    json_t **sorted = ox_calloc(total + 1, sizeof *sorted), *oldest = json_array();
-    OX_JSON_EACH(job->rows, row)
-        sorted[row_index] = row;
-    qsort(sorted, total, sizeof *sorted, row_compare);
-    for (size_t i = 0; i < OX_MIN(total, LIST_ROWS_MAX); i++) {
-        json_object_del(sorted[i], "producer");
-        json_object_set_new(sorted[i], "ageMs", json_integer(OX_MAX(now_ms - ox_json_int(sorted[i], "startedAt"), 0)));
-        json_array_append(oldest, sorted[i]);
-    }
-    ox_free(sorted);
-    admin_json(job->r, HTTP_OK,
-               json_pack("{s:I, s:o, s:O}", "total", (json_int_t)total, "transactions", oldest, "warnings", job->warnings));
+    if (!txn_job_consume(job, job->rows, list_write))
+        return OX_SLEEP(s, 0, list_answer);
+    admin_adds(job->r, "]");
+    admin_add_member(job->r, false, "warnings", job->warnings);
+    admin_adds(job->r, "}");
+    admin_added(job->r, HTTP_OK, "application/json");
     return OX_FINISH(s, OX_OK);
 }
 
-static ox_step list_participants(struct ox_seq *s)
+static ox_step list_take_participants(struct ox_seq *s)
+{
+    struct txn_job *job = txn_job_of(s);
+    list_warn(job, "transactions that no coordinator knows");
+    if (!txn_job_consume(job, job->call.result, list_add_unknown))
+        return OX_SLEEP(s, 0, list_take_participants);
+    admin_addf(job->r, "{\"total\":%zu,\"transactions\":[", job->total);
+    return OX_GOTO(s, list_answer);
+}
+
+static ox_step list_take_kafka(struct ox_seq *s)
 {
     struct txn_job *job = txn_job_of(s);
     list_warn(job, "Kafka transactions");
-    json_array_extend(job->rows, job->call.result);
-    return txn_job_ask_brokers(job, &admin_participants_service, job->r->admin, list_answer);
+    if (!txn_job_consume(job, job->call.result, list_add))
+        return OX_SLEEP(s, 0, list_take_kafka);
+    return txn_job_ask_brokers(job, &admin_participants_service, job->r->admin, list_take_participants);
 }
 
-static ox_step list_kafka(struct ox_seq *s)
+static ox_step list_take_pulsar(struct ox_seq *s)
+{
+    struct txn_job *job = txn_job_of(s);
+    if (!txn_job_consume(job, job->call.result, list_add_pulsar))
+        return OX_SLEEP(s, 0, list_take_pulsar);
+    return txn_job_ask_brokers(job, &ox_kafka_txn_manage_service, job->r->admin->kafka, list_take_kafka);
+}
+
+static ox_step list_coordinators_answered(struct ox_seq *s)
 {
     struct txn_job *job = txn_job_of(s);
     if (!job->call_count && s->err != OX_E_NOT_ALLOWED && s->err != OX_E_TXN_NOT_FOUND)
@@ -110,15 +141,13 @@ static ox_step list_kafka(struct ox_seq *s)
             json_array_append_new(job->warnings,
                                   json_sprintf("the list lacks Pulsar coordinator %zu: %s", i, ox_err_text(err)));
     }
-    OX_JSON_EACH(job->coordinators, c)
-        OX_JSON_EACH(json_object_get(c, "transactions"), metadata)
-            json_array_append_new(job->rows, row_of_pulsar(metadata));
-    return txn_job_ask_brokers(job, &ox_kafka_txn_manage_service, job->r->admin->kafka, list_participants);
+    txn_job_gather(job);
+    return OX_GOTO(s, list_take_pulsar);
 }
 
 static ox_step list_pulsar(struct ox_seq *s)
 {
-    return txn_job_ask_coordinators(txn_job_of(s), list_kafka);
+    return txn_job_ask_coordinators(txn_job_of(s), list_coordinators_answered);
 }
 
 void admin_txn_list(struct admin_request *r)

@@ -78,10 +78,11 @@ void admin_txn_coordinator_stats(struct admin_request *r)
 // ---- transactions
 
 // The topics are named as the client has named them: in full, without the domain, or also without the namespace.
-static void metadata_add_position(const json_t *metadata, const json_t *held)
+static void metadata_add_position(struct txn_job *job, json_t *held)
 {
     static const char *const prefixes[] = {"", "persistent://", "persistent://public/default/"};
     const char *topic = ox_json_text_or(held, "topic", ""), *subscription = ox_json_text(held, "subscription");
+    const json_t *metadata = json_object_get(job->by_id, ox_json_text(held, "id"));
     const json_t *topics = json_object_get(metadata, subscription ? "ackedPartitions" : "producedPartitions");
     for (size_t i = 0; i < OX_COUNT(prefixes) && ox_starts_with(topic, prefixes[i]); i++) {
         json_t *stats = json_object_get(topics, topic + strlen(prefixes[i]));
@@ -90,32 +91,60 @@ static void metadata_add_position(const json_t *metadata, const json_t *held)
     }
 }
 
+// Writes the next members of job->by_id, and releases them.
+static ox_step metadata_answer_all(struct ox_seq *s)
+{
+    struct txn_job *job = txn_job_of(s);
+    for (size_t rows = 0; json_object_size(job->by_id); rows++) {
+        if (rows == TXN_ROWS_A_TURN)
+            return OX_SLEEP(s, 0, metadata_answer_all);
+        void *first = json_object_iter(job->by_id);
+        admin_add_member(job->r, job->total++ == 0, json_object_iter_key(first), json_object_iter_value(first));
+        json_object_del(job->by_id, json_object_iter_key(first));
+    }
+    admin_adds(job->r, "}");
+    admin_added(job->r, HTTP_OK, "application/json");
+    return OX_FINISH(s, OX_OK);
+}
+
 // If a broker has not answered, only the positions are missing.
 static ox_step metadata_answer(struct ox_seq *s)
 {
     struct txn_job *job = txn_job_of(s);
-    json_auto_t *by_id = json_object();
-    OX_JSON_EACH(job->rows, metadata)
-        json_object_set(by_id, ox_json_text(metadata, "txnId"), metadata);
-    OX_JSON_EACH(job->call.result, held)
-        metadata_add_position(json_object_get(by_id, ox_json_text(held, "id")), held);
-    json_t *answer = json_object_get(job->args, "least") ? json_array_get(job->rows, 0) : by_id;
-    return answer ? pulsar_answer(job, json_incref(answer)) : OX_FINISH(s, OX_E_TXN_NOT_FOUND);
+    if (!txn_job_consume(job, job->call.result, metadata_add_position))
+        return OX_SLEEP(s, 0, metadata_answer);
+    if (json_object_get(job->args, "least")) {
+        json_t *only = json_object_iter_value(json_object_iter(job->by_id));
+        return only ? pulsar_answer(job, json_incref(only)) : OX_FINISH(s, OX_E_TXN_NOT_FOUND);
+    }
+    admin_adds(job->r, "{");
+    return OX_GOTO(s, metadata_answer_all);
+}
+
+static void metadata_index(struct txn_job *job, json_t *metadata)
+{
+    json_object_set(job->by_id, ox_json_text(metadata, "txnId"), metadata);
 }
 
 static ox_step metadata_ask_participants(struct ox_seq *s)
 {
     struct txn_job *job = txn_job_of(s);
+    if (!txn_job_consume(job, job->call.result, metadata_index))
+        return OX_SLEEP(s, 0, metadata_ask_participants);
+    return txn_job_ask_brokers(job, &admin_participants_service, job->r->admin, metadata_answer);
+}
+
+static ox_step metadata_gather(struct ox_seq *s)
+{
     if (s->err)
         return OX_FINISH(s, s->err);
-    OX_JSON_EACH(job->coordinators, c)
-        json_array_extend(job->rows, json_object_get(c, "transactions"));
-    return txn_job_ask_brokers(job, &admin_participants_service, job->r->admin, metadata_answer);
+    txn_job_gather(txn_job_of(s));
+    return OX_GOTO(s, metadata_ask_participants);
 }
 
 static ox_step metadata_ask(struct ox_seq *s)
 {
-    return pulsar_ask(s, metadata_ask_participants);
+    return pulsar_ask(s, metadata_gather);
 }
 
 void admin_txn_slow(struct admin_request *r)

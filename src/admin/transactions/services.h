@@ -5,6 +5,8 @@
 #include "admin/rest/request.h"
 #include "broker/core/peer.h"
 
+#define TXN_ROWS_A_TURN 256U // of a list, in one loop iteration
+
 // Describes the Pulsar coordinator `most` as {url, stats, transactions}, in Pulsar's JSON and without positions. The
 // transactions are the one numbered `least`, or the unfinished ones that are `olderThanMs`. With `abort`, it first aborts
 // that one. Errors: those of ox_txn_request, but TOPIC_FENCED while the coordinator is unavailable, and CORRUPT if
