@@ -1,6 +1,7 @@
 // large_requests_test.c - a page costs what it holds, and a request for many partitions does its work in slices.
 #include <stdio.h>
 
+#include "kafka/data/data_int.h"
 #include "kafka/fixture.h"
 #include "kafka/log/partition/rig_test.h"
 #include "kafka/server/request.h"
@@ -8,6 +9,7 @@
 
 #define FEW 150
 #define MANY 1500
+#define WIDE 3000 // partitions
 
 struct scene {
     struct kafka_world w;
@@ -228,18 +230,59 @@ static void test_a_stop_or_a_crash_ends_a_response_that_is_being_encoded(void **
     }
 }
 
-// Creates the topic, and sends a record to each partition.
-static struct ox_kafka_call *scene_fill(struct scene *t, const char *name, size_t count)
+// Sends a record to each partition.
+static struct ox_kafka_call *scene_produce(struct scene *t, const char *name, size_t count)
 {
-    kafka_create_topic(&t->w, name, (int32_t)count, NULL);
     OX_CLEANUP(ox_buf_unref)
     struct ox_buf batch = batch_of(&t->w.rig, NULL, "a");
-    struct oxk_produce_request_partition partitions[MANY];
+    struct oxk_produce_request_partition partitions[WIDE];
     for (size_t i = 0; i < count; i++)
         partitions[i] = (struct oxk_produce_request_partition){(int32_t)i, {&batch, 1}};
     struct oxk_produce_request_topic topic = {.name = name, .partition_data = partitions, .n_partition_data = count};
     return kafka_send(&t->w, 0, OX_KAFKA_API_PRODUCE, 12,
                       &(struct oxk_produce_request){.acks = -1, .topic_data = &topic, .n_topic_data = 1});
+}
+
+static struct ox_kafka_call *scene_fill(struct scene *t, const char *name, size_t count)
+{
+    kafka_create_topic(&t->w, name, (int32_t)count, NULL);
+    return scene_produce(t, name, count);
+}
+
+// Each append holds its topic.
+static size_t count_holds(struct scene *t)
+{
+    size_t count = 0;
+    OX_MAP_EACH_OF(&t->w.rig.shard.topics, struct ox_topic, by_name, topic)
+        count += topic->holds;
+    return count;
+}
+
+static void test_the_batches_of_a_request_start_in_slices_and_in_order(void **state)
+{
+    struct scene *t = *state;
+    kafka_wait(&t->w, scene_fill(t, "wide", WIDE));
+    size_t few = scene_peak(t, scene_produce(t, "wide", WIDE / 3), count_holds);
+    struct ox_kafka_call *first = scene_produce(t, "wide", WIDE), *second = scene_produce(t, "wide", WIDE);
+    assert_in_range(scene_peak(t, second, count_holds), 1, 2 * few);
+    const struct oxk_produce_response *earlier = kafka_wait(&t->w, first), *later = kafka_wait(&t->w, second);
+    for (size_t i = 0; i < WIDE; i++) {
+        assert_int_equal(earlier->responses->partition_responses[i].base_offset, i < WIDE / 3 ? 2 : 1);
+        assert_int_equal(later->responses->partition_responses[i].base_offset, i < WIDE / 3 ? 3 : 2);
+    }
+}
+
+static void test_a_stop_or_a_crash_ends_the_batches_that_wait(void **state)
+{
+    struct scene *t = *state;
+    for (size_t crashes = 0; crashes < 2; crashes++) {
+        struct ox_kafka_call *call = scene_fill(t, t->names[crashes], MANY);
+        while (ox_map_count(&t->w.kafka.data->loads) == 0)
+            assert_true(ox_sim_step(t->w.rig.sim));
+        assert_in_range(ox_map_count(&t->w.kafka.data->loads), 1, MANY - 1);
+        (crashes ? kafka_world_crash : kafka_world_restart)(&t->w);
+        kafka_wait(&t->w, call);
+    }
 }
 
 static void test_the_partitions_of_a_request_load_in_slices(void **state)
@@ -317,6 +360,8 @@ int main(void)
         SCENE_TEST(test_a_stop_or_a_crash_ends_a_response_that_is_being_encoded),
         SCENE_TEST(test_the_partitions_of_a_request_load_in_slices),
         SCENE_TEST(test_a_stop_or_a_crash_ends_the_loads_that_wait),
+        SCENE_TEST(test_the_batches_of_a_request_start_in_slices_and_in_order),
+        SCENE_TEST(test_a_stop_or_a_crash_ends_the_batches_that_wait),
         SCENE_TEST(test_records_are_deleted_in_slices),
         SCENE_TEST(test_a_stop_or_a_crash_ends_the_deletions_that_wait),
     };

@@ -5,10 +5,13 @@
 #include "kafka/log/mirrored.h"
 #include "kafka/quotas/throttle.h"
 #include "kafka/security/permit.h"
+#include "kafka/server/pacing.h"
 #include "kafka/server/relay.h"
 #include "kafka/server/txn_check.h"
 #include "kafka/server/uses.h"
 #include "mledger/history.h"
+
+#define BATCHES_AT_ONCE 1000U // more start in turns, and the connection's next request waits for that
 
 // The first version with each feature.
 enum { WITH_STORAGE_ERROR = 4, WITH_ZSTD = 7, WITH_ABORTABLE = 11, WITH_IMPLICIT_ADD = 12, WITH_TOPIC_IDS = 13 };
@@ -25,8 +28,9 @@ struct produce {
 struct pause {
     struct ox_append_waiter waiter;
     struct ox_kafka_request *r;
-    uint64_t number;      // of the request
-    size_t record_errors; // in its response
+    uint64_t number;         // of the request
+    size_t record_errors;    // in its response
+    size_t topic, partition; // of its next batch to start
     bool waiting;
 };
 
@@ -275,6 +279,64 @@ static const void *produce_overdue(struct ox_kafka_request *r)
     return NULL;
 }
 
+// Gives each partition its result for a timeout. Returns their number.
+static size_t produce_prepare_response(struct ox_kafka_request *r)
+{
+    const struct oxk_produce_request *request = r->body;
+    struct oxk_produce_response *response = r->response;
+    size_t count = 0;
+    OX_KAFKA_ARRAY(&r->arena, response, responses, request->n_topic_data);
+    for (size_t i = 0; i < request->n_topic_data; i++) {
+        const struct oxk_produce_request_topic *in = &request->topic_data[i];
+        struct oxk_produce_response_topic *out = &response->responses[i];
+        out->name = in->name;
+        out->topic_id = in->topic_id;
+        OX_KAFKA_ARRAY(&r->arena, out, partition_responses, in->n_partition_data);
+        for (size_t j = 0; j < in->n_partition_data; j++) {
+            out->partition_responses[j].index = in->partition_data[j].index;
+            out->partition_responses[j].error_code = OX_KAFKA_REQUEST_TIMED_OUT;
+            out->partition_responses[j].base_offset = -1;
+        }
+        count += in->n_partition_data;
+    }
+    return count;
+}
+
+// The request must have a batch that has not started.
+static void produce_start_next(struct ox_kafka_request *r)
+{
+    const struct oxk_produce_request *request = r->body;
+    struct oxk_produce_response *response = r->response;
+    struct pause *pause = r->state;
+    for (; pause->partition == request->topic_data[pause->topic].n_partition_data; pause->partition = 0)
+        pause->topic++;
+    const struct oxk_produce_request_topic *topic = &request->topic_data[pause->topic];
+    const struct oxk_produce_request_partition *in = &topic->partition_data[pause->partition];
+    struct ox_kafka_target target = {.server = r->server,
+                                     .name = r->version < WITH_TOPIC_IDS ? topic->name : NULL,
+                                     .id = topic->topic_id,
+                                     .index = in->index,
+                                     .ready = produce_ready};
+    struct kafka_item item = {target, r, in, &response->responses[pause->topic].partition_responses[pause->partition++]};
+    size_t loads = ox_map_count(&r->server->data->loads);
+    kafka_item_start(&item, sizeof(struct produce));
+    if (ox_map_count(&r->server->data->loads) > loads)
+        siblings_note_load(&target);
+}
+
+static void produce_start_item(struct ox_kafka_spread *s, size_t)
+{
+    produce_start_next(s->request);
+}
+
+// An earlier timeout would let the next request overtake the batches that have not started.
+static void produce_all_started(struct ox_kafka_request *r)
+{
+    const struct oxk_produce_request *request = r->body;
+    ox_kafka_set_timeout(r, request->timeout_ms, produce_overdue);
+    ox_kafka_reply(r);
+}
+
 void kafka_handle_produce(struct ox_kafka_request *r)
 {
     const struct oxk_produce_request *request = r->body;
@@ -284,26 +346,12 @@ void kafka_handle_produce(struct ox_kafka_request *r)
     r->cancel = pause_cancel;
     r->silent = request->acks == 0;
     response->throttle_time_ms = ox_throttle_produce(r);
-    ox_kafka_set_timeout(r, request->timeout_ms, produce_overdue);
-    OX_KAFKA_ARRAY(&r->arena, response, responses, request->n_topic_data);
-    for (size_t i = 0; i < request->n_topic_data; i++) {
-        const struct oxk_produce_request_topic *in = &request->topic_data[i];
-        struct oxk_produce_response_topic *out = &response->responses[i];
-        struct ox_kafka_target target = {
-            .server = r->server, .name = r->version < WITH_TOPIC_IDS ? in->name : NULL, .ready = produce_ready};
-        out->name = in->name;
-        out->topic_id = target.id = in->topic_id;
-        OX_KAFKA_ARRAY(&r->arena, out, partition_responses, in->n_partition_data);
-        for (size_t j = 0; j < in->n_partition_data; j++) {
-            out->partition_responses[j].index = target.index = in->partition_data[j].index;
-            out->partition_responses[j].error_code = OX_KAFKA_REQUEST_TIMED_OUT; // until its outcome is known
-            out->partition_responses[j].base_offset = -1;
-            struct kafka_item item = {target, r, &in->partition_data[j], &out->partition_responses[j]};
-            size_t loads = ox_map_count(&r->server->data->loads);
-            kafka_item_start(&item, sizeof(struct produce));
-            if (ox_map_count(&r->server->data->loads) > loads)
-                siblings_note_load(&target);
-        }
+    size_t count = produce_prepare_response(r);
+    if (count > BATCHES_AT_ONCE) {
+        ox_kafka_spread(r, (struct ox_kafka_spread){.count = count, .start = produce_start_item, .end = produce_all_started});
+        return;
     }
-    ox_kafka_reply(r);
+    for (size_t i = 0; i < count; i++)
+        produce_start_next(r);
+    produce_all_started(r);
 }
