@@ -28,7 +28,7 @@ guests.calls("""
 """)
 
 
-@guests.case("Pulsar stops", flags="once")
+@guests.case("Pulsar stops", flags="each once")
 def stop_pulsar(session: Session) -> None:
     session.server.pulsar.stop()
     until(lambda: not session.rest("GET", "pulsar/status").json()["pulsarBrokers"], "Pulsar has left")
