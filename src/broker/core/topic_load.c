@@ -344,6 +344,7 @@ static void load_done(struct ox_seq *s, enum ox_err err)
     sh->topics_count.value++;
     topic_set_state(t, OX_TOPIC_OPEN, "loaded");
     hooks_notify(t, HOOK(opened));
+    scope_catch_up(t);
     load_serve(t);
 }
 

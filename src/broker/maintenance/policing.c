@@ -156,9 +156,11 @@ struct ox_limits ox_kafka_default_lasting(const struct ox_shard *sh)
                               a->is_incomplete || a->unstated.bytes ? 0 : agreed.bytes};
 }
 
+// The level decides whether a retention overrides Kafka's configs, and a compaction threshold holds the trim.
 static bool policies_delete_alike(const struct ox_policies *a, const struct ox_policies *b)
 {
     return a->retention_ms == b->retention_ms && a->retention_bytes == b->retention_bytes && a->ttl_s == b->ttl_s &&
+           a->retention_level == b->retention_level && a->compaction_threshold == b->compaction_threshold &&
            a->quota_bytes == b->quota_bytes && a->quota_bytes_policy == b->quota_bytes_policy &&
            a->quota_s == b->quota_s && a->quota_s_policy == b->quota_s_policy &&
            a->inactive_delete == b->inactive_delete && a->inactive_mode == b->inactive_mode &&

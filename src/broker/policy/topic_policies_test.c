@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "broker/compaction/compaction.h"
 #include "broker/core/policy_scope.h"
+#include "broker/deletion/limit.h"
 #include "broker/fixture.h"
 #include "broker/format/policy_event.h"
 #include "wire/message_build.h"
@@ -236,6 +237,61 @@ static void test_topic_policies_reach_many_partitions_in_portions(void **)
         assert_int_equal(partitions_set(&r, 8, NULL), count - 1);
         rig_fini(&r);
     }
+}
+
+static void test_a_partition_that_loads_during_a_change_opens_with_the_new_policies(void **)
+{
+    struct rig r;
+    struct ox_topic_get get = {.create = true, .explicit_create = true};
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name name = {};
+    rig_init(&r);
+    partitions_load(&r, 900);
+    assert_int_equal(ox_topic_name_parse(&name, "t-partition-900"), OX_OK);
+    rig_op(&r, &get.op);
+    ox_topic_get(&r.shard, &get, &name);
+    struct ox_topic *t = ox_topic_find(&r.shard, name.full);
+    while (!t->loaded_ns)
+        assert_true(ox_sim_step(r.sim));
+    assert_int_equal(t->state, OX_TOPIC_LOADING);
+    assert_int_equal(partitions_set(&r, 5, NULL), 128);
+    assert_int_equal(rig_wait(&r, &get.op), OX_OK);
+    assert_int_equal(t->policies.ttl_s, 5);
+    ox_topic_put(t);
+    rig_fini(&r);
+}
+
+// A topic's policy overrides Kafka's retention.ms, and a namespace's with the same values does not.
+static void test_a_partition_deletes_nothing_while_its_retention_changes_level(void **)
+{
+    struct rig r;
+    rig_init(&r);
+    rig_policies(&r, "{\"retention_policies\":{\"retentionTimeInMinutes\":-1,\"retentionSizeInMB\":-1}}");
+    partitions_load(&r, 200);
+    struct ox_topic *t = rig_topic(&r, "t-partition-199");
+    json_auto_t *same =
+        json_pack("{s:{s:i, s:i}}", "retentionPolicies", "retentionTimeInMinutes", -1, "retentionSizeInMB", -1);
+    scope_set_own(t->scope, "persistent://public/default/t", same);
+    assert_int_equal(t->policies.retention_level, OX_LEVEL_NAMESPACE);
+    assert_false(ox_deletion_is_free(t, OX_DELETION_AGE));
+    rig_settle(&r);
+    assert_true(ox_deletion_is_free(t, OX_DELETION_AGE));
+    ox_topic_put(t);
+    rig_fini(&r);
+}
+
+static void test_a_partition_that_waits_for_a_compaction_threshold_trims_nothing(void **)
+{
+    struct rig r;
+    rig_init(&r);
+    partitions_load(&r, 200);
+    struct ox_topic *t = rig_topic(&r, "t-partition-199");
+    json_auto_t *threshold = json_pack("{s:i}", "compactionThreshold", 1000);
+    scope_set_own(t->scope, "persistent://public/default/t", threshold);
+    assert_int_equal(t->policies.compaction_threshold, 0);
+    assert_false(ox_deletion_is_free(t, OX_DELETION_TRIM));
+    ox_topic_put(t);
+    rig_fini(&r);
 }
 
 static void test_those_who_wait_for_the_policies_are_served_in_portions(void **)
@@ -646,6 +702,9 @@ int main(void)
         cmocka_unit_test(test_topic_policies_are_those_of_all_partitions),
         cmocka_unit_test(test_those_who_wait_for_the_policies_are_served_in_portions),
         cmocka_unit_test(test_topic_policies_reach_many_partitions_in_portions),
+        cmocka_unit_test(test_a_partition_that_waits_for_a_compaction_threshold_trims_nothing),
+        cmocka_unit_test(test_a_partition_that_loads_during_a_change_opens_with_the_new_policies),
+        cmocka_unit_test(test_a_partition_deletes_nothing_while_its_retention_changes_level),
         cmocka_unit_test(test_topic_policies_in_one_namespace_do_not_wait_for_or_disturb_each_other),
         cmocka_unit_test(test_topic_policies_go_with_their_topic),
         cmocka_unit_test(test_topic_policies_survive_the_unloading_of_their_log),
