@@ -29,14 +29,14 @@ def fill(session: Session, broker: Broker, topics: list[str]) -> list[str]:
     return topics
 
 
-@mirrors.case("the source, with a record in each topic", flags="once")
+@mirrors.case("the source, with a record in each topic", flags="each once")
 def start_source(session: Session) -> None:
     broker = session.enter_context(Broker(session.folder / "source")).start()
     session.values |= {"source broker": broker, "source": broker.bootstrap}
     session.values["topics"] = fill(session, broker, ["orders", *session.names("t")[1:]])
 
 
-@mirrors.case("a group and a share group for a tenth of the topics", flags="once")
+@mirrors.case("a group and a share group for a tenth of the topics", flags="each once")
 def add_groups(session: Session) -> None:
     with Session([session.values["source broker"]], session.n, session.folder, session.show) as source:
         for name in session.values["topics"][::10]:
@@ -96,7 +96,7 @@ mirrors.calls("""
 """)
 
 
-@mirrors.case("a late record in each topic of the source", flags="once")
+@mirrors.case("a late record in each topic of the source", flags="each once")
 def write_late(session: Session) -> None:
     with Session([session.values["source broker"]], session.n, session.folder, session.show) as source:
         source.values["topics"] = dict.fromkeys(session.values["topics"], 1)
@@ -120,7 +120,7 @@ def forget(session: Session) -> None:
 mirrors.calls("each once: oxbowctl mirrors delete")
 
 
-@mirrors.case("further topics at the source", flags="once")
+@mirrors.case("further topics at the source", flags="each once")
 def add_to_source(session: Session) -> None:
     session.values["topics"] = fill(session, session.values["source broker"], session.names("more"))
 
@@ -150,7 +150,7 @@ mirrors.calls("each once: oxbowctl mirrors watch old")
 mirrors.kafka("DeleteMirror", 0, "each single", lambda _: {"mirror_name": "old"})
 
 
-@acls.case("the source, with a topic and its ACLs", flags="once")
+@acls.case("the source, with a topic and its ACLs", flags="each once")
 def start_secured_source(session: Session) -> None:
     broker = session.enter_context(Broker(session.folder / "source"))
     broker.headers = session.headers
