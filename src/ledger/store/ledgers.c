@@ -651,6 +651,7 @@ static int64_t listing_bound(const struct listing *g, int64_t to)
     size_t max = OX_MIN(g->user->max, (size_t)UINT16_MAX) + 1, count = 0;
     int64_t *ids = ox_calloc(2 * max, sizeof *ids);
     OX_LIST_EACH_OF(&g->store->tails, struct tail, link, tail) {
+        g->store->rows_scanned += ox_map_count(&tail->rows);
         OX_MAP_EACH_OF(&tail->rows, struct tail_row, node, row) {
             const struct ox_table_row *change = &row->row;
             if (change->created && change->id > g->from && change->id <= to)
@@ -692,12 +693,14 @@ static void listing_page(struct ox_op *op)
 {
     struct listing *g = CONTAINER_OF(op, struct listing, op);
     bool more = op->err == OX_OK && g->count == g->user->max && g->count > 0;
-    int64_t to = listing_bound(g, more ? g->rows[g->count - 1].id : INT64_MAX);
-    more = op->err == OX_OK && to < INT64_MAX;
-    if (op->err == OX_OK) {
+    int64_t to = more ? g->rows[g->count - 1].id : INT64_MAX;
+    // No tail has a new ledger behind the largest id. A proof lists there after each ledger, to have the files checked.
+    if (op->err == OX_OK && g->from < g->store->id_max) {
+        to = listing_bound(g, to);
         OX_LIST_EACH_OF(&g->store->tails, struct tail, link, tail)
             listing_add_new(g, tail, to);
     }
+    more = op->err == OX_OK && to < INT64_MAX;
     for (size_t i = 0; i < g->count; i++) {
         if (op->err == OX_OK && g->rows[i].id <= to)
             listing_add(g, &g->rows[i], true);

@@ -216,6 +216,7 @@ struct store {
     struct journal journal;
     struct ox_index_cache cache;
     uint64_t extent_epoch;
+    uint64_t rows_scanned; // of the tails, by listings
     int64_t id_next, id_ceiling, id_max;
     bool id_asking;            // a record for those who wait is on its way
     struct ox_list id_waiters; // ox_op.link of next_id and push_id

@@ -447,6 +447,31 @@ static enum ox_err rig_list(struct store_rig *rig)
     return err;
 }
 
+static void test_listing_behind_the_largest_id_scans_no_rows(void **state)
+{
+    (void)state;
+    for (int64_t count = 10; count <= 100; count *= 10) {
+        struct store_rig rig;
+        rig_start(&rig);
+        for (int64_t id = 1; id <= count; id++) {
+            struct ox_ledger *l;
+            assert_int_equal(store_rig_create(&rig, id, &l), OX_OK);
+            ox_ledger_release(l);
+        }
+        assert_int_equal(rig_list(&rig), OX_OK);
+        assert_int_equal(store_of(rig.place)->rows_scanned, 0);
+
+        struct ox_ledger_list last = {.after = count - 1, .max = 2};
+        ox_op_init(&last.op, rig.loop, ox_sim_done, "list");
+        ox_ledger_list(rig.place, &last);
+        assert_int_equal(ox_sim_wait(rig.sim, &last.op), OX_OK);
+        assert_int_equal(last.count, 1);
+        assert_true(store_of(rig.place)->rows_scanned > 0);
+        ox_ledger_list_fini(&last);
+        store_rig_fini(&rig);
+    }
+}
+
 static void rig_assert_vanished(struct store_rig *rig, const char *path)
 {
     struct ox_capacity capacity;
@@ -1085,6 +1110,7 @@ int main(void)
         cmocka_unit_test(test_removed_segment_fails_listings_and_appends_but_not_reads),
         cmocka_unit_test(test_segment_that_vanishes_is_damage_only_after_a_restart),
         cmocka_unit_test(test_append_to_a_replaced_segment_is_not_acknowledged),
+        cmocka_unit_test(test_listing_behind_the_largest_id_scans_no_rows),
         cmocka_unit_test(test_replaced_segment_fails_listings_only_if_it_is_open),
         cmocka_unit_test(test_coldest_file_is_closed_only_if_it_is_in_place),
         cmocka_unit_test(test_table_out_of_place_fails_listings_at_once_and_appends_soon),
