@@ -3,8 +3,11 @@
 
 #include <stdio.h>
 
+#include "base/text.h"
 #include "mledger/checkpoint.h"
 #include "mledger/places.h"
+#include "mledger/rename.h"
+#include "mledger/retarget.h"
 
 static bool follower_is_elsewhere(const struct ml_follower *w)
 {
@@ -214,12 +217,21 @@ void ml_follower_now(struct ml_follower *w, struct ox_op *op)
 
 // ---- the scan after a change of the active place -----------------------------------------------------------------------
 
+// A log in the trash has the target of its former name.
+static bool follow_concerns(const struct ml_follow *t, const char *log)
+{
+    return !t->scan_prefix || ox_starts_with(log, t->scan_prefix) || ox_ml_is_trash(log) ||
+           (t->scan_also && t->scan_also(log));
+}
+
 static void follow_look(struct ox_timer *timer)
 {
     struct ml_follow *t = CONTAINER_OF(timer, struct ml_follow, slice);
     for (int n = 0; t->scan && n < ML_FOLLOW_SLICE; n++) {
         struct ml_follower *w = CONTAINER_OF(t->scan, struct ml_follower, all);
         t->scan = ox_list_next(&t->all, t->scan);
+        if (!follow_concerns(t, w->ml->name))
+            continue;
         if (w->state == ML_FOLLOW_PAUSED)
             follower_unqueue(w); // what had failed is tried again at once
         if (w->state == ML_FOLLOW_IDLE && follower_is_elsewhere(w))
@@ -230,9 +242,10 @@ static void follow_look(struct ox_timer *timer)
     follow_pump(t);
 }
 
-void ox_ml_follow(struct ox_ml_factory *f)
+static void follow_scan(struct ml_follow *t, char *take_prefix)
 {
-    struct ml_follow *t = f->follow;
+    ox_free(t->scan_prefix);
+    t->scan_prefix = take_prefix;
     t->scan = ox_list_first(&t->all);
     t->failures = 0;
     t->left_until_ns = 0;
@@ -240,6 +253,18 @@ void ox_ml_follow(struct ox_ml_factory *f)
         ox_timer_start(&t->slice, 0);
     if (t->checkpoints)
         t->checkpoints->targets_changed(t->checkpoints);
+}
+
+void ox_ml_follow(struct ox_ml_factory *f)
+{
+    follow_scan(f->follow, NULL);
+}
+
+void ox_ml_follow_some(struct ox_ml_factory *f, const char *prefix, bool (*also)(const char *log))
+{
+    struct ml_follow *t = f->follow;
+    t->scan_also = also;
+    follow_scan(t, t->scan ? NULL : ox_strdup(prefix));
 }
 
 void ox_ml_follow_pause(struct ox_ml_factory *f, bool on)
@@ -331,6 +356,7 @@ void ml_follow_fini(struct ox_ml_factory *f)
     ox_meta_unlisten(f->meta, &t->listener);
     ox_metric_fini(&t->rolled);
     ox_metric_fini(&t->failed);
+    ox_free(t->scan_prefix);
     ox_free(t);
     f->follow = NULL;
 }

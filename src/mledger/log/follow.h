@@ -53,6 +53,8 @@ struct ml_follow {
     struct ox_list paused;            // those that have failed, the longest ago first
     struct ox_list waiters;           // ox_ml_follow_waiters
     struct ox_link *scan;             // the next in `all` to be looked at; NULL: all have been
+    char *scan_prefix;                // of ox_ml_follow_some; NULL: the scan concerns all
+    bool (*scan_also)(const char *);  // likewise, or NULL
     struct ox_timer slice, again;     // the next slice of the scan; the next try
     struct ox_meta_listener listener; // while the queue waits for the session
     uint32_t running;                 // rollovers

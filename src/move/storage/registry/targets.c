@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "mledger/rename.h"
+#include "mledger/retarget.h"
 #include "move/storage/registry/registry_int.h"
 #include "move/storage/registry/tier_rules.h"
 
@@ -236,11 +237,14 @@ static bool targets_equal(const struct ox_map *a, const struct ox_map *b)
     return true;
 }
 
-// Open logs go where they belong now.
-static void targets_changed(struct ox_storage *st)
+// Open logs go where they belong now. `key` is that of the only target that has changed, or NULL. Any target can move
+// the state logs (target_fastest).
+static void targets_changed(struct ox_storage *st, const char *key)
 {
     st->targets_changes++;
-    if (st->factory)
+    if (st->factory && key)
+        ox_ml_follow_some(st->factory, key, st->p.is_state_log);
+    else if (st->factory)
         ox_ml_follow(st->factory);
 }
 
@@ -264,7 +268,7 @@ static void load_done(struct ox_seq *s, enum ox_err err)
         struct ox_map before = st->targets;
         st->targets = l->fresh;
         l->fresh = before;
-        targets_changed(st);
+        targets_changed(st, NULL);
     }
     targets_clear(&l->fresh);
     ox_meta_children_fini(&l->children);
@@ -444,7 +448,7 @@ static void targeting_apply(struct targeting *t)
         target_put(&st->targets, ox_strdup(t->key), t->name, t->index, t->put.version);
     ox_info(st->p.log, "storage.target", "name=\"%s\" target=%s", t->name,
             t->place ? ox_router_name(st->p.router, t->index) : "-");
-    targets_changed(st);
+    targets_changed(st, t->key);
 }
 
 static void targeting_done(struct ox_seq *s, enum ox_err err)

@@ -1,7 +1,9 @@
 // targets_test.c - places of their own for namespaces and topics: set, removed, kept over restarts, respected by switches and by all stages.
 #include <string.h>
 
+#include "mledger/retarget.h"
 #include "move/storage/control_fixture.h"
+#include "move/storage/registry/registry_int.h"
 
 #define NS "public/default"
 #define LOG_T NS "/persistent/t"
@@ -140,6 +142,53 @@ static void test_set_and_removed_open_logs_follow(void **state)
     assert_content(b, t, "1 2 3");
     assert_null(cluster_node(&c, 0, ROOT "/targets/public%2Fdefault"));
     cluster_fini(&c);
+}
+
+static int asked_for_others; // how often the target of a log in other/space was asked for
+
+static uint32_t counting_target(void *st, const char *log)
+{
+    asked_for_others += strncmp(log, "other/space/", strlen("other/space/")) == 0;
+    return storage_home_hook(st, log);
+}
+
+static bool is_log_u(const char *log)
+{
+    return strcmp(log, LOG_U) == 0;
+}
+
+static void test_a_change_asks_only_the_logs_that_it_can_move(void **state)
+{
+    (void)state;
+    for (int others = 3; others <= 30; others *= 10) {
+        struct cluster c;
+        start(&c);
+        struct broker *b = one(&c);
+        struct ox_mledger *t = broker_log(b, LOG_T);
+        for (int i = 0; i < others; i++) {
+            OX_CLEANUP(ox_free_ptr)
+            char *name = i == 0 ? ox_strdup(LOG_U) : ox_asprintf(LOG_U "%d", i);
+            broker_log(b, name);
+        }
+        b->factory.target = counting_target;
+        asked_for_others = 0;
+        assert_ok(b, ask(b, SET, TOPIC_T, "b"));
+        cluster_sleep(&c, OX_SEC);
+        assert_string_equal(place_of(b, t), "b");
+        assert_int_equal(asked_for_others, 0);
+
+        b->st->p.is_state_log = is_log_u;
+        assert_ok(b, ask(b, REMOVE, TOPIC_T, NULL));
+        cluster_sleep(&c, OX_SEC);
+        assert_int_equal(asked_for_others, 1);
+
+        asked_for_others = 0;
+        ox_ml_follow(&b->factory);
+        ox_ml_follow_some(&b->factory, LOG_T, NULL); // must not narrow the scan that is under way
+        cluster_sleep(&c, OX_SEC);
+        assert_int_equal(asked_for_others, others);
+        cluster_fini(&c);
+    }
 }
 
 static void test_data_follows_a_target_without_a_switch(void **state)
@@ -421,6 +470,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_set_and_removed_open_logs_follow),
+        cmocka_unit_test(test_a_change_asks_only_the_logs_that_it_can_move),
         cmocka_unit_test(test_data_follows_a_target_without_a_switch),
         cmocka_unit_test(test_a_switch_respects_targets),
         cmocka_unit_test(test_a_full_target_holds_up_nobody_else),
