@@ -203,24 +203,24 @@ def register(session: Session, name: str) -> None:
 
 storage.add("oxbowctl storage register", lambda s: register(s, "big"), verb_of("oxbowctl storage register"), "once")
 storage.calls("""
-    each: oxbowctl storage (plan|inventory|status|tiers)
-    oxbowctl storage (list|get|precheck|throttle|failures)
+    each: oxbowctl storage (plan|inventory|status|tiers|precheck)
+    oxbowctl storage (list|get|throttle|failures)
     needed: PUT bookie-clusters/topics/public/default/orders/target {"target":"default"}
-    needed: PUT bookie-clusters/namespaces/public/default/target {"target":"default"}
+    each needed: PUT bookie-clusters/namespaces/public/default/target {"target":"default"}
     GET bookie-clusters/*/target
     oxbowctl storage get-target
     once: DELETE bookie-clusters/topics/public/default/orders/target
-    once: DELETE bookie-clusters/namespaces/public/default/target
-    needed: oxbowctl storage set-target public/default --target default
-    once: oxbowctl storage remove-target
-    needed: PUT bookie-clusters/namespaces/tier {"storage":"big"}
-    needed: PUT bookie-clusters/namespaces/public/default/tier {"storage":"big"}
+    each once: DELETE bookie-clusters/namespaces/public/default/target
+    each needed: oxbowctl storage set-target public/default --target default
+    each once: oxbowctl storage remove-target
+    each needed: PUT bookie-clusters/namespaces/tier {"storage":"big"}
+    each needed: PUT bookie-clusters/namespaces/public/default/tier {"storage":"big"}
     needed: PUT bookie-clusters/topics/public/default/orders/tier {"storage":"big"}
     once: DELETE bookie-clusters/topics/public/default/orders/tier
-    once: DELETE bookie-clusters/namespaces/public/default/tier
-    once: DELETE bookie-clusters/namespaces/tier
-    needed: oxbowctl storage tier big --namespace public/default --after 1h
-    once: oxbowctl storage untier
+    each once: DELETE bookie-clusters/namespaces/public/default/tier
+    each once: DELETE bookie-clusters/namespaces/tier
+    each needed: oxbowctl storage tier big --namespace public/default --after 1h
+    each once: oxbowctl storage untier
     each once: oxbowctl storage switch
     each once: oxbowctl storage rollback
     each once pair: oxbowctl namespaces unload public/default
