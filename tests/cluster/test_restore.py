@@ -1,5 +1,6 @@
 """`--restore-metadata` while a store is missing, out of date, or unknown to the backup."""
 
+import json
 import re
 import shutil
 
@@ -171,13 +172,23 @@ def test_a_restore_adds_a_store_that_the_backup_does_not_know(broker, ending):
     wait_for(lambda: ending == "stop" or not (broker.data / "store" / old.name).exists(), "a new generation")
     getattr(broker, ending)()
     put_back(broker, "metadata")
-    if ending == "stop":
-        assert "add --register-storage two=URI" in run_restore(broker).stdout
+    assert "add --register-storage two=URI" in run_restore(broker).stdout
     done = run_restore(broker, "--register-storage", f"two=embedded:{broker.folder}/two")
     assert (done.returncode, losses(done)) == (0, []), done.stderr
     produce(broker.start(), "k", [20])
     assert fetch(broker, "k", 20) == {number: number for number in range(20)} | {20: JUMP + 20}
     clusters(broker, "switch", "two", "--wait")
+
+
+def test_a_new_store_is_on_record_before_it_acknowledges(broker):
+    """The periodic advance would put it there within a second, so this hurries."""
+    for name in ("two", "three", "four"):
+        broker.must("POST", f"bookie-clusters/{name}", json.dumps({"metadataServiceUri": f"embedded:{broker.folder}/{name}"}))
+        broker.must("PUT", f"persistent/public/default/{name}")
+        broker.must("PUT", f"bookie-clusters/topics/public/default/{name}/target", json.dumps({"target": name}))
+        broker.must("PUT", f"persistent/public/default/{name}/unload")
+        broker.ctl("produce", name, "-m", "x")
+        assert name in (broker.data / "cluster").read_text().splitlines()[3].split()
 
 
 def test_two_histories_with_the_same_offsets_are_listed(broker):

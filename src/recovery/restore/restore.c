@@ -12,6 +12,9 @@
 #define RESTORE_ID_BLOCKS_MAX 65536u
 
 // Each of these passes gathers the evidence and makes a plan. A later plan must stay within the accepted losses.
+#define RUN_DETACH_PAUSE_NS (20 * OX_MS)
+#define RUN_DETACH_TRIES 3000U
+
 enum run_pass {
     RUN_PREVIEW, // nothing has been written
     RUN_FENCED,  // the buckets are taken over and the other storages' ledgers closed, so the evidence is final
@@ -32,6 +35,7 @@ struct run {
     struct ox_str words;   // such names as they were read, separated by spaces
     char *closed;          // the storages that are not open, as the router describes them
     uint32_t registered;   // the router's slots from this one on were opened only for the preview
+    uint32_t detach_tries; // of the first of them
     uint64_t restored_ms;  // when an earlier restore of this metadata had written its whole plan, or 0
     bool may_lack_commits; // the metadata, as it was before the restore
     bool is_quick;         // it examines only the ledgers that may differ from the metadata
@@ -475,14 +479,25 @@ static ox_step run_decide(struct ox_seq *s)
     return u->pass == RUN_FENCED ? OX_GOTO(s, run_flag_tables) : OX_GOTO(s, run_write_undo_list);
 }
 
+// A store that has just been opened can be busy with its own upkeep.
+static ox_step run_detached(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    if (s->err == OX_E_BUSY && ++u->detach_tries < RUN_DETACH_TRIES)
+        return OX_SLEEP(s, RUN_DETACH_PAUSE_NS, run_end_preview);
+    u->registered++;
+    u->detach_tries = 0;
+    return s->err == OX_OK ? OX_GOTO(s, run_end_preview) : OX_FINISH(s, s->err);
+}
+
 // Nothing has kept brokers away during the preview, so the next pass begins with all checks again.
 static ox_step run_end_preview(struct ox_seq *s)
 {
     struct run *u = run_of(s);
     evidence_clear(&u->evidence);
     if (u->registered < u->factory->router->count) {
-        ox_router_detach(u->factory->router, run_step(u, "restore.detach"), u->registered++, OX_E_NO_PLACE);
-        return OX_THEN(s, run_end_preview);
+        ox_router_detach(u->factory->router, run_step(u, "restore.detach"), u->registered, OX_E_NO_PLACE);
+        return OX_WAIT(s, run_detached);
     }
     ox_meta_children_fini(&u->brokers);
     ox_meta_children_fini(&u->guests);

@@ -26,8 +26,12 @@ struct owner_request {
     bool must_settle;
 };
 
+// Whether the data directory's record has a storage's name.
+enum owner_listing { OWNER_UNLISTED, OWNER_LISTING, OWNER_LISTED };
+
 struct owner_place {
     struct owner *owner;
+    enum owner_listing listing;
     uint32_t slot;
     uint32_t advanced; // the place's opening at the last job; 0: that job failed; UINT32_MAX: there was none
     uint32_t named;    // its opening when it got the current names of the storages; 0: it may lack them
@@ -36,6 +40,7 @@ struct owner_place {
     struct generation_job job;
     struct generation_progress progress;
     struct ox_list requests; // struct owner_request
+    struct ox_list early;    // likewise: advances that wait until it is listed
 };
 
 static void place_start_job(struct owner_place *p);
@@ -123,42 +128,71 @@ static struct owner_place *owner_get_place(struct owner *o, uint32_t slot)
         *p = (struct owner_place){.owner = o, .slot = (uint32_t)o->place_count, .advanced = UINT32_MAX};
         p->progress.changed = place_progressed;
         ox_list_init(&p->requests);
+        ox_list_init(&p->early);
         *OX_APPEND(o->places, o->place_count, o->place_cap) = p;
     }
     return o->places[slot];
 }
 
-// After the last pass, a bucket's background work is refused.
-static void owner_request(struct owner *o, struct ox_op *op, uint32_t slot, bool must_settle)
+static struct owner_request *request_new(struct ox_op *op, bool must_settle)
 {
+    struct owner_request *q = ox_malloc(sizeof *q);
+    *q = (struct owner_request){.op = op, .must_settle = must_settle};
+    ox_op_begin(op);
+    return q;
+}
+
+static void request_end(struct owner_request *q, enum ox_err err)
+{
+    ox_op_finish(q->op, err);
+    ox_free(q);
+}
+
+// A request that must settle counts as a commit. After the last pass, a bucket's background work is refused.
+static void owner_submit(struct owner *o, uint32_t slot, struct owner_request *give_request)
+{
+    struct owner_request *q = give_request;
     if (o->ending) {
-        ox_op_complete(op, OX_E_SHUTDOWN);
+        request_end(q, OX_E_SHUTDOWN);
         return;
     }
     struct owner_place *p = owner_get_place(o, slot);
-    uint64_t commits = p->progress.wanted = o->router->slots[slot].commits;
-    if (commits <= p->progress.raised) {
-        OX_ASSERT(!must_settle);
-        ox_op_complete(op, OX_OK);
+    q->commits = p->progress.wanted = o->router->slots[slot].commits += q->must_settle;
+    if (q->commits <= p->progress.raised) {
+        OX_ASSERT(!q->must_settle);
+        request_end(q, OX_OK);
         return;
     }
-    struct owner_request *q = ox_malloc(sizeof *q);
-    *q = (struct owner_request){.op = op, .commits = commits, .must_settle = must_settle};
-    ox_op_begin(op);
     ox_list_push_back(&p->requests, &q->link);
     place_start_job(p);
 }
 
 static void owner_catch_up(struct ox_generations *g, struct ox_op *op, uint32_t slot)
 {
-    owner_request(CONTAINER_OF(g, struct owner, generations), op, slot, false);
+    owner_submit(CONTAINER_OF(g, struct owner, generations), slot, request_new(op, false));
 }
 
+// A backup from before a storage was registered has no generation of it. Only the data directory's list of names can
+// tell a restore that records are missing, so nothing is acknowledged in a storage before that list has it.
 static void owner_advance(struct ox_generations *g, struct ox_op *op, uint32_t slot)
 {
     struct owner *o = CONTAINER_OF(g, struct owner, generations);
-    o->router->slots[slot].commits++;
-    owner_request(o, op, slot, true);
+    if (o->ending || o->meta->stale || owner_get_place(o, slot)->listing == OWNER_LISTED) {
+        owner_submit(o, slot, request_new(op, true));
+        return;
+    }
+    ox_list_push_back(&o->places[slot]->early, &request_new(op, true)->link);
+    owner_hurry(o);
+}
+
+static void place_release_early(struct owner_place *p, enum ox_err err)
+{
+    OX_LIST_DRAIN(&p->early, struct owner_request, link, q) {
+        if (err == OX_OK)
+            owner_submit(p->owner, p->slot, q);
+        else
+            request_end(q, err);
+    }
 }
 
 // ---- a pass over the data directory and all storages
@@ -172,7 +206,15 @@ static struct owner *owner_of(struct ox_seq *s)
 
 static ox_step owner_home_advanced(struct ox_seq *s)
 {
-    owner_of(s)->failed = s->err != OX_OK;
+    struct owner *o = owner_of(s);
+    o->failed = s->err != OX_OK;
+    for (size_t i = 0; i < o->place_count; i++) {
+        struct owner_place *p = o->places[i];
+        if (p->listing == OWNER_LISTING)
+            p->listing = o->failed ? OWNER_UNLISTED : OWNER_LISTED;
+        if (p->listing == OWNER_LISTED || o->failed || o->distrusted)
+            place_release_early(p, o->meta->stale ? OX_E_SHUTDOWN : s->err);
+    }
     return OX_GOTO(s, owner_next_store);
 }
 
@@ -180,9 +222,16 @@ static ox_step owner_home_advanced(struct ox_seq *s)
 static void owner_note_clusters(struct owner *o)
 {
     struct ox_str names = {0};
-    for (uint32_t slot = 0; slot < o->router->count; slot++)
-        if (ox_router_place(o->router, slot) || o->router->slots[slot].err != OX_E_NO_PLACE)
+    for (uint32_t slot = 0; slot < o->router->count; slot++) {
+        struct owner_place *p = owner_get_place(o, slot);
+        if (ox_router_place(o->router, slot) || o->router->slots[slot].err != OX_E_NO_PLACE) {
             ox_str_addf(&names, "%s%s", names.len ? " " : "", ox_router_name(o->router, slot));
+            p->listing = OX_MAX(p->listing, OWNER_LISTING);
+        } else {
+            p->listing = OWNER_UNLISTED;
+            place_release_early(p, OX_E_PLACE_CLOSED);
+        }
+    }
     if (!home_clusters(o->home) || strcmp(home_clusters(o->home), ox_str_get(&names)) != 0)
         for (size_t i = 0; i < o->place_count; i++)
             o->places[i]->named = 0;
@@ -235,7 +284,8 @@ static ox_step owner_store_names(struct ox_seq *s)
 {
     struct owner *o = owner_of(s);
     const struct owner_place *p = owner_get_place(o, o->slot - 1);
-    if (s->err != OX_OK || p->mismatched || !p->job.is_bucket || p->named == ox_router_opening(o->router, p->slot))
+    if (s->err != OX_OK || p->mismatched || !p->job.is_bucket || p->listing != OWNER_LISTED ||
+        p->named == ox_router_opening(o->router, p->slot))
         return OX_GOTO(s, owner_next_store);
     ox_seq_bind(s, &o->op, "owner.names");
     storage_names_store(o->router, &o->op, p->slot, home_clusters(o->home));
@@ -253,7 +303,7 @@ static ox_step owner_next_store(struct ox_seq *s)
         return OX_GOTO(s, owner_confirm_home);
     }
     ox_seq_bind(s, &o->op, "owner.advance");
-    owner_advance(&o->generations, &o->op, o->slot - 1);
+    owner_submit(o, o->slot - 1, request_new(&o->op, true));
     return OX_WAIT(s, owner_store_names);
 }
 
@@ -295,6 +345,8 @@ static void owner_end(struct owner *o)
 {
     o->ending = true;
     for (size_t i = 0; i < o->place_count; i++)
+        place_release_early(o->places[i], OX_E_SHUTDOWN);
+    for (size_t i = 0; i < o->place_count; i++)
         if (o->places[i]->is_busy)
             return; // the job's end calls this again
     for (size_t i = 0; i < o->place_count; i++)
@@ -302,6 +354,14 @@ static void owner_end(struct owner *o)
     ox_timer_stop(&o->timer);
     ox_free(o->places);
     ox_op_finish(o->stopped, OX_OK);
+}
+
+static bool owner_has_early_requests(const struct owner *o)
+{
+    for (size_t i = 0; i < o->place_count; i++)
+        if (!ox_list_empty(&o->places[i]->early))
+            return true;
+    return false;
 }
 
 static void owner_pass_done(struct ox_seq *s, enum ox_err err)
@@ -315,7 +375,7 @@ static void owner_pass_done(struct ox_seq *s, enum ox_err err)
     else if (o->stopped)
         owner_pass(o);
     else
-        ox_timer_start(&o->timer, OWNER_TICK_NS);
+        ox_timer_start(&o->timer, owner_has_early_requests(o) ? 0 : OWNER_TICK_NS);
 }
 
 // The repack of a dead broker's journal would compete with the loads of its topics. Brokers that keep leaving cannot
