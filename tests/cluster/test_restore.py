@@ -183,7 +183,9 @@ def test_a_restore_adds_a_store_that_the_backup_does_not_know(broker, ending):
 def test_a_new_store_is_on_record_before_it_acknowledges(broker):
     """The periodic advance would put it there within a second, so this hurries."""
     for name in ("two", "three", "four"):
-        broker.must("POST", f"bookie-clusters/{name}", json.dumps({"metadataServiceUri": f"embedded:{broker.folder}/{name}"}))
+        broker.must(
+            "POST", f"bookie-clusters/{name}", json.dumps({"metadataServiceUri": f"embedded:{broker.folder}/{name}"})
+        )
         broker.must("PUT", f"persistent/public/default/{name}")
         broker.must("PUT", f"bookie-clusters/topics/public/default/{name}/target", json.dumps({"target": name}))
         broker.must("PUT", f"persistent/public/default/{name}/unload")

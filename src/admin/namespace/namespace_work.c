@@ -154,8 +154,10 @@ static ox_step work_list(struct ox_seq *s)
 static void work_done(struct ox_seq *s, enum ox_err err)
 {
     struct ns_work *w = work_of(s);
+    bool is_partial = w->request->has_changed || ox_peers_exist(w->request->admin->shard);
     if (w->refusal && !err)
-        admin_fail(w->request, HTTP_PRECONDITION_FAILED, "%s", w->refusal);
+        admin_fail(w->request, HTTP_PRECONDITION_FAILED, "%s%s", w->refusal,
+                   is_partial ? "; other topics may have lost the subscription already: see `oxbowctl undo list`" : "");
     else
         admin_done(w->request, err, w->request->ns, NULL);
     ox_topics_list_fini(&w->list);

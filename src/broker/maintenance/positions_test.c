@@ -283,6 +283,7 @@ static void test_too_many_ranges_are_delivered_again(void **)
     assert_int_equal(clear(&w), OX_OK);
     world_undo(&w);
     assert_int_equal(ox_cursor_backlog(subscription(&w)->cursor), ENTRIES - RANGES_SAVED);
+    assert_non_null(strstr(w.message, "too many gaps"));
     for (size_t i = 0; i < ENTRIES; i += 2)
         assert_false(ox_cursor_is_deleted(subscription(&w)->cursor, appends[i].pos));
     ox_buf_unref(&entry);

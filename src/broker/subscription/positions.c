@@ -273,9 +273,12 @@ static void restoring_done(struct ox_seq *s, enum ox_err err)
 {
     struct restoring *r = restoring_of(s);
     if (!err)
-        r->step->message =
-            ox_asprintf("The earlier position is back, so messages that were consumed since are delivered again.%s",
-                        r->has_properties ? "" : " The subscription's properties were too large to be kept.");
+        r->step->message = ox_asprintf(
+            "The earlier position is back, so messages that were consumed since are delivered again.%s%s",
+            saved_is_full(r->step->data) ? " It had too many gaps to keep all, so the newest messages that it "
+                                           "had acknowledged are delivered again too."
+                                         : "",
+            r->has_properties ? "" : " The subscription's properties were too large to be kept.");
     ox_op_finish(&r->step->op, err);
     ox_kv_fini(&r->properties);
     ox_free(r->name);

@@ -89,6 +89,11 @@ static json_t *properties_encode(const struct ox_kv *properties)
     return bytes <= PROPERTY_BYTES_MAX ? json_incref(object) : json_null();
 }
 
+bool saved_is_full(const json_t *saved)
+{
+    return json_array_size(json_object_get(saved, "ranges")) == RANGES_MAX;
+}
+
 json_t *saved_encode(const struct ox_subscription *s, struct ox_pos after)
 {
     const struct ox_cursor *c = s->cursor;
@@ -96,8 +101,7 @@ json_t *saved_encode(const struct ox_subscription *s, struct ox_pos after)
     char *name = text_dup_encoded(s->name);
     json_t *saved = json_pack("{s:s, s:o, s:o, s:o}", "name", name, "mark", pos_encode(c->mark_delete), "ranges",
                               ranges_encode(c), "batches", batches_encode(c));
-    if (json_array_size(json_object_get(saved, "ranges")) == RANGES_MAX ||
-        json_array_size(json_object_get(saved, "batches")) < ox_batch_acks_count(&c->batches))
+    if (saved_is_full(saved) || json_array_size(json_object_get(saved, "batches")) < ox_batch_acks_count(&c->batches))
         ox_log_limit(s->topic->shard->log, "undoAckedRanges", RANGES_MAX, "topic=%s", s->topic->name.full);
     if (!ox_pos_equal(after, OX_POS_LATEST)) {
         json_object_set_new(saved, "after", pos_encode(after));

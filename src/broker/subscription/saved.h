@@ -19,6 +19,8 @@ struct json_t *saved_encode(const struct ox_subscription *s, struct ox_pos after
 char *saved_dup_name(const struct json_t *saved);
 // True if it was saved for a deletion.
 bool saved_is_deletion(const struct json_t *saved);
+// True if it has as many acknowledged ranges as it can hold, so that later ones may be missing.
+bool saved_is_full(const struct json_t *saved);
 // Its mark-delete position.
 struct ox_pos saved_mark(const struct json_t *saved);
 // Adds its properties to a list. False if they were too large to be saved.
