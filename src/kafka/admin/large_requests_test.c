@@ -5,6 +5,7 @@
 #include "kafka/fixture.h"
 #include "kafka/log/partition/rig_test.h"
 #include "kafka/server/request.h"
+#include "kafka/server/session.h"
 #include "kafka/topics/sorted.h"
 
 #define FEW 150
@@ -346,6 +347,108 @@ static void test_a_stop_or_a_crash_ends_the_deletions_that_wait(void **state)
     }
 }
 
+static size_t count_read_entries(struct scene *t)
+{
+    size_t count = 0;
+    OX_MAP_EACH_OF(&t->w.rig.shard.topics, struct ox_topic, by_name, topic)
+        count += topic->ml ? topic->ml->read_entries : 0;
+    return count;
+}
+
+// The bytes of the running request that count as a use of their topics.
+static size_t count_used_bytes(struct scene *t)
+{
+    size_t count = 0;
+    OX_LIST_EACH_OF(&t->w.kafka.sessions, struct kafka_session, link, session)
+        OX_LIST_EACH_OF(&session->requests, struct ox_kafka_request, link, r)
+            count += r->read_bytes;
+    return count;
+}
+
+static struct ox_kafka_call *scene_fetch(struct scene *t, size_t count)
+{
+    struct oxk_fetch_request_partition partitions[WIDE];
+    for (size_t i = 0; i < count; i++) {
+        partitions[i] = OX_KAFKA_DEFAULTS(oxk_fetch_request_partition);
+        partitions[i].partition = (int32_t)i;
+        partitions[i].partition_max_bytes = 1000;
+    }
+    struct oxk_fetch_request request = OX_KAFKA_DEFAULTS(oxk_fetch_request);
+    request.topics = &(struct oxk_fetch_request_topic){.topic = "wide", .partitions = partitions, .n_partitions = count};
+    request.n_topics = 1;
+    return kafka_send(&t->w, 0, OX_KAFKA_API_FETCH, 12, &request);
+}
+
+static struct ox_kafka_call *scene_search(struct scene *t, size_t count)
+{
+    struct oxk_list_offsets_request_partition partitions[WIDE];
+    for (size_t i = 0; i < count; i++)
+        partitions[i] =
+            (struct oxk_list_offsets_request_partition){.partition_index = (int32_t)i, .current_leader_epoch = -1};
+    struct oxk_list_offsets_request_topic topic = {.name = "wide", .partitions = partitions, .n_partitions = count};
+    return kafka_send(&t->w, 0, OX_KAFKA_API_LIST_OFFSETS, 7,
+                      &(struct oxk_list_offsets_request){.replica_id = -1, .topics = &topic, .n_topics = 1});
+}
+
+// Only reads from the cache follow each other without a wait.
+static void scene_fill_cache(struct scene *t)
+{
+    ox_cache_limit(&t->w.rig.factory.cache, 64 << 20);
+    kafka_wait(&t->w, scene_fill(t, "wide", WIDE));
+    kafka_wait(&t->w, scene_fetch(t, WIDE));
+}
+
+static void test_a_fetch_reads_in_slices(void **state)
+{
+    struct scene *t = *state;
+    scene_fill_cache(t);
+    size_t few = scene_peak(t, scene_fetch(t, WIDE / 3), count_read_entries);
+    struct ox_kafka_call *call = scene_fetch(t, WIDE);
+    assert_in_range(scene_peak(t, call, count_read_entries), 1, 2 * few);
+    const struct oxk_fetch_response *response = kafka_wait(&t->w, call);
+    for (size_t i = 0; i < WIDE; i++)
+        assert_int_equal(response->responses->partitions[i].records.n_parts, 1);
+}
+
+static void test_a_fetch_notes_its_records_in_slices(void **state)
+{
+    struct scene *t = *state;
+    scene_fill_cache(t);
+    size_t few = scene_peak(t, scene_fetch(t, WIDE / 2), count_used_bytes);
+    assert_in_range(scene_peak(t, scene_fetch(t, WIDE), count_used_bytes), 1, few);
+}
+
+static void test_times_are_searched_in_slices(void **state)
+{
+    struct scene *t = *state;
+    scene_fill_cache(t);
+    size_t few = scene_peak(t, scene_search(t, WIDE / 3), count_read_entries);
+    struct ox_kafka_call *call = scene_search(t, WIDE);
+    assert_in_range(scene_peak(t, call, count_read_entries), 1, 2 * few);
+    const struct oxk_list_offsets_response *response = kafka_wait(&t->w, call);
+    for (size_t i = 0; i < WIDE; i++) {
+        assert_int_equal(response->topics->partitions[i].error_code, OX_KAFKA_NONE);
+        assert_int_equal(response->topics->partitions[i].offset, 0);
+    }
+}
+
+static void test_a_stop_or_a_crash_ends_the_reads_that_wait(void **state)
+{
+    struct scene *t = *state;
+    kafka_wait(&t->w, scene_fill(t, "wide", MANY));
+    for (size_t round = 0; round < 4; round++) {
+        ox_cache_limit(&t->w.rig.factory.cache, 64 << 20);
+        kafka_wait(&t->w, scene_fetch(t, MANY));
+        size_t before = count_read_entries(t);
+        struct ox_kafka_call *call = (round % 2 ? scene_search : scene_fetch)(t, MANY);
+        while (count_read_entries(t) == before)
+            assert_true(ox_sim_step(t->w.rig.sim));
+        assert_true(ox_op_pending(&call->op));
+        (round / 2 ? kafka_world_crash : kafka_world_restart)(&t->w);
+        kafka_wait(&t->w, call);
+    }
+}
+
 #define SCENE_TEST(test) cmocka_unit_test_setup_teardown(test, scene_setup, scene_teardown)
 
 int main(void)
@@ -362,6 +465,10 @@ int main(void)
         SCENE_TEST(test_a_stop_or_a_crash_ends_the_loads_that_wait),
         SCENE_TEST(test_the_batches_of_a_request_start_in_slices_and_in_order),
         SCENE_TEST(test_a_stop_or_a_crash_ends_the_batches_that_wait),
+        SCENE_TEST(test_a_fetch_reads_in_slices),
+        SCENE_TEST(test_a_fetch_notes_its_records_in_slices),
+        SCENE_TEST(test_times_are_searched_in_slices),
+        SCENE_TEST(test_a_stop_or_a_crash_ends_the_reads_that_wait),
         SCENE_TEST(test_records_are_deleted_in_slices),
         SCENE_TEST(test_a_stop_or_a_crash_ends_the_deletions_that_wait),
     };

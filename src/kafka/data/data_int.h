@@ -6,6 +6,11 @@
 #include "kafka/data/siblings.h"
 #include "kafka/server/request.h"
 
+// Reads from the cache follow each other within one loop iteration. After so many, a request waits for its turn.
+#define KAFKA_READS_A_TURN 512U
+#define KAFKA_READS_WORK (KAFKA_READS_A_TURN * UINT64_C(8)) // see io/gate.h
+#define KAFKA_ITEMS_AT_ONCE 1000U // more partitions start in turns, and the connection's next request waits for that
+
 struct ox_kafka_data {
     struct siblings siblings;
     struct ox_map loads;        // partitions that targets wait for, by the broker's name

@@ -25,6 +25,7 @@ struct fetch {
     struct ox_kafka_pace pace;
     struct ox_reservation reservation;
     size_t pending;          // opens or reads
+    size_t reads;            // started or noted since its last turn at the gate
     struct ox_link *visited; // in session->active: the last part of the finished waves
     struct ox_link *wave;    // the last part of the running wave
     size_t bytes, bytes_max;
@@ -213,6 +214,7 @@ static size_t part_read(struct fetch *f, struct fetch_part *part, size_t room)
                                             .cached = true,
                                             .reservation = &f->reservation};
     f->pending++;
+    f->reads++;
     ox_op_init(&part->read.op, f->r->loop, part_read_done, "kafka.fetch");
     ox_partition_read(p, &part->read);
     return OX_MIN(room, part_cost(part, share));
@@ -288,11 +290,10 @@ static void part_describe(struct fetch *f, struct fetch_part *part, struct oxk_f
     out->records = (struct ox_kafka_records){part->read.count ? part->read.batches : &f->no_records, part->read.count};
     out->aborted_transactions = NULL;
     KAFKA_HINT_LEADER(r, response, out, &part->target);
-    rewind_note(part);
+    if (!part->read.count) // fetch_note_records has noted the others
+        rewind_note(part);
     if (p)
         ox_partition_count_sent(p, &part->read);
-    if (p && part->read.count)
-        ox_kafka_count_use(r, p->topic, OX_USAGE_READ, part->read.bytes);
     if (p && f->request->isolation_level)
         OX_KAFKA_ARRAY(&r->arena, out, aborted_transactions, part->read.aborted.count);
     for (size_t i = 0; out->aborted_transactions && i < out->n_aborted_transactions; i++) {
@@ -429,6 +430,43 @@ static ox_step fetch_read(struct ox_seq *s)
     return f->pending ? OX_WAIT(s, fetch_collect) : OX_GOTO(s, fetch_collect);
 }
 
+static void fetch_reads_admitted(struct ox_kafka_request *r)
+{
+    ox_kafka_spend(r, KAFKA_READS_WORK);
+    fetch_proceed(r);
+}
+
+// True if the step must wait for the request's next turn.
+static bool fetch_ends_turn(struct fetch *f)
+{
+    if (f->reads < KAFKA_READS_A_TURN)
+        return false;
+    f->reads = 0;
+    ox_kafka_pace(f->r, &f->pace, fetch_reads_admitted);
+    return true;
+}
+
+// The records of the response are final. Parts that become active meanwhile are only checked.
+static ox_step fetch_note_records(struct ox_seq *s)
+{
+    struct fetch *f = fetch_of(s);
+    while (f->visited != f->wave) {
+        if (fetch_ends_turn(f))
+            return OX_WAIT(s, fetch_note_records);
+        f->visited = f->visited->next;
+        const struct fetch_part *part = FETCH_PART_OF(f->visited);
+        if (!part->read.count)
+            continue;
+        f->reads++;
+        rewind_note(part);
+        if (!part->target.error)
+            ox_kafka_count_use(f->r, part->target.partition->topic, OX_USAGE_READ, part->read.bytes);
+    }
+    for (struct ox_link *late = f->wave; (late = ox_list_next(&f->session->active, late));)
+        (void)part_check(FETCH_PART_OF(late));
+    return OX_FINISH(s, OX_OK);
+}
+
 static ox_step fetch_collect(struct ox_seq *s)
 {
     struct fetch *f = fetch_of(s);
@@ -443,9 +481,12 @@ static ox_step fetch_collect(struct ox_seq *s)
     if (f->is_late || (has_enough && f->bytes_max >= NEARLY_FULL_FROM && f->bytes >= f->bytes_max - f->bytes_max / 8))
         f->bytes_max = 0; // the rest is not worth another wait for storage
     if (ox_list_next(&f->session->active, f->wave))
-        return OX_GOTO(s, fetch_read);
-    if (f->urgent || has_enough || (f->bytes && f->bytes >= f->bytes_max))
-        return OX_FINISH(s, OX_OK);
+        return fetch_ends_turn(f) ? OX_WAIT(s, fetch_read) : OX_GOTO(s, fetch_read);
+    f->reads = 0;
+    if (f->urgent || has_enough || (f->bytes && f->bytes >= f->bytes_max)) {
+        f->visited = &f->session->active.head;
+        return OX_GOTO(s, fetch_note_records);
+    }
     fetch_drop_records(f);
     ox_reservation_release(&f->reservation);
     return OX_GOTO(s, fetch_wait);

@@ -24,6 +24,19 @@
         }                                                                                                       \
     } while (0)
 
+// The partitions of a request, for starting them in turns. One that has to wait holds up no other.
+struct partitions {
+    struct kafka_item *items;
+    size_t n_items;
+};
+
+// The request's state must begin with its struct partitions.
+static void partitions_add(const struct kafka_item *item, size_t)
+{
+    struct partitions *all = item->r->state;
+    *OX_KAFKA_APPEND(&item->r->arena, all, items) = *item;
+}
+
 // ---- ListOffsets
 
 #define SEARCHES_MAX 32 // of one request at a time, because each holds a read buffer
@@ -42,8 +55,12 @@ struct listing {
 };
 
 struct searches {
+    struct partitions partitions;
     struct ox_list waiting;
     size_t running;
+    size_t begun; // since the request's last turn at the gate
+    struct ox_kafka_pace pace;
+    bool is_paced; // it waits for its next turn
 };
 
 // Such a partition blocks the connection's next request, so that SEARCHES_MAX also holds for the connection.
@@ -65,9 +82,28 @@ static void listing_finish(struct listing *l, int64_t offset, int64_t timestamp)
     kafka_item_finish(&l->item);
 }
 
-static void searches_advance(struct searches *all)
+static void searches_advance(struct ox_kafka_request *r);
+
+static void searches_admitted(struct ox_kafka_request *r)
 {
-    for (; all->running < SEARCHES_MAX && !ox_list_empty(&all->waiting); all->running++) {
+    struct searches *all = r->state;
+    all->is_paced = false;
+    all->begun = 0;
+    ox_kafka_spend(r, KAFKA_READS_WORK);
+    searches_advance(r);
+}
+
+static void searches_advance(struct ox_kafka_request *r)
+{
+    struct searches *all = r->state;
+    while (!all->is_paced && all->running < SEARCHES_MAX && !ox_list_empty(&all->waiting)) {
+        if (all->begun == KAFKA_READS_A_TURN) {
+            all->is_paced = true;
+            ox_kafka_pace(r, &all->pace, searches_admitted);
+            return;
+        }
+        all->begun++;
+        all->running++;
         struct listing *l = CONTAINER_OF(ox_list_pop_front(&all->waiting), struct listing, link);
         ox_partition_search(l->item.target.partition, &l->search);
     }
@@ -78,7 +114,7 @@ static void listing_searched(struct ox_op *op)
     struct listing *l = CONTAINER_OF(op, struct listing, search.op);
     struct searches *all = l->item.r->state;
     all->running--;
-    searches_advance(all);
+    searches_advance(l->item.r);
     l->item.target.error = ox_kafka_partition_error(op->err);
     listing_finish(l, l->search.offset, l->search.timestamp);
 }
@@ -133,15 +169,21 @@ static void listing_ready(struct ox_kafka_target *t)
     struct searches *all = r->state;
     l->search = (struct ox_partition_search){.timestamp = in->timestamp, .limit = limit};
     ox_op_init(&l->search.op, r->loop, listing_searched, "kafka.list_offsets");
-    if (all->running == SEARCHES_MAX)
+    if (all->running == SEARCHES_MAX || all->is_paced)
         ox_partition_expect_search(t->partition, in->timestamp);
     ox_list_push_back(&all->waiting, &l->link);
-    searches_advance(all);
+    searches_advance(r);
 }
 
 static const void *listing_overdue(struct ox_kafka_request *r)
 {
     return r->response;
+}
+
+static void listings_start(struct ox_kafka_spread *s, size_t index)
+{
+    const struct partitions *all = s->request->state;
+    kafka_item_start(&all->items[index], sizeof(struct listing));
 }
 
 void kafka_handle_list_offsets(struct ox_kafka_request *r)
@@ -154,8 +196,14 @@ void kafka_handle_list_offsets(struct ox_kafka_request *r)
         for (size_t j = 0; j < request->topics[i].n_partitions; j++)
             if (listing_may_search(&request->topics[i].partitions[j]))
                 ox_kafka_block(r);
-    START_ITEMS(r, request, response, name, partition_index, listing_ready, struct listing, true, kafka_item_start);
+    START_ITEMS(r, request, response, name, partition_index, listing_ready, struct listing, true, partitions_add);
     ox_kafka_set_timeout(r, request->timeout_ms, listing_overdue);
+    if (all->partitions.n_items > KAFKA_ITEMS_AT_ONCE) {
+        ox_kafka_spread(r, (struct ox_kafka_spread){.count = all->partitions.n_items, .start = listings_start});
+        return;
+    }
+    for (size_t i = 0; i < all->partitions.n_items; i++)
+        kafka_item_start(&all->partitions.items[i], sizeof(struct listing));
     ox_kafka_reply(r);
 }
 
@@ -188,12 +236,6 @@ void kafka_handle_offset_for_leader_epoch(struct ox_kafka_request *r)
 }
 
 // ---- DeleteRecords
-
-// The partitions of a request. One that has to wait holds up no other.
-struct deletions {
-    struct kafka_item *items;
-    size_t n_items;
-};
 
 struct deletion {
     struct kafka_item item;
@@ -287,16 +329,10 @@ static const void *deletion_overdue(struct ox_kafka_request *r)
     return response;
 }
 
-static void deletions_add(const struct kafka_item *item, size_t)
-{
-    struct deletions *all = item->r->state;
-    *OX_KAFKA_APPEND(&item->r->arena, all, items) = *item;
-}
-
 // Those that have not begun keep their timeout as the result.
 static void deletions_start(struct ox_kafka_spread *s, size_t index)
 {
-    const struct deletions *all = s->request->state;
+    const struct partitions *all = s->request->state;
     if (!s->request->answered)
         kafka_item_start(&all->items[index], sizeof(struct deletion));
 }
@@ -305,8 +341,8 @@ void kafka_handle_delete_records(struct ox_kafka_request *r)
 {
     const struct oxk_delete_records_request *request = r->body;
     struct oxk_delete_records_response *response = r->response;
-    struct deletions *all = r->state = ox_kafka_alloc(r, 1, sizeof *all);
-    START_ITEMS(r, request, response, name, partition_index, deletion_ready, struct deletion, false, deletions_add);
+    struct partitions *all = r->state = ox_kafka_alloc(r, 1, sizeof *all);
+    START_ITEMS(r, request, response, name, partition_index, deletion_ready, struct deletion, false, partitions_add);
     ox_kafka_set_timeout(r, request->timeout_ms, deletion_overdue);
     ox_kafka_spread(r, (struct ox_kafka_spread){.count = all->n_items, .start = deletions_start});
 }

@@ -11,8 +11,6 @@
 #include "kafka/server/uses.h"
 #include "mledger/history.h"
 
-#define BATCHES_AT_ONCE 1000U // more start in turns, and the connection's next request waits for that
-
 // The first version with each feature.
 enum { WITH_STORAGE_ERROR = 4, WITH_ZSTD = 7, WITH_ABORTABLE = 11, WITH_IMPLICIT_ADD = 12, WITH_TOPIC_IDS = 13 };
 
@@ -347,7 +345,7 @@ void kafka_handle_produce(struct ox_kafka_request *r)
     r->silent = request->acks == 0;
     response->throttle_time_ms = ox_throttle_produce(r);
     size_t count = produce_prepare_response(r);
-    if (count > BATCHES_AT_ONCE) {
+    if (count > KAFKA_ITEMS_AT_ONCE) {
         ox_kafka_spread(r, (struct ox_kafka_spread){.count = count, .start = produce_start_item, .end = produce_all_started});
         return;
     }
