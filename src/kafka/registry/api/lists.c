@@ -94,13 +94,27 @@ static bool list_has_prefix(const struct catalog_subject *s, const char *prefix)
     return len == catalog_context_len(prefix) && ox_starts_with(s->name, prefix);
 }
 
+// The part of the sorted subjects outside which none has the prefix.
+struct subject_range {
+    struct catalog_subject *const *first, *const *end;
+};
+
+static struct subject_range list_find_range(struct ox_catalog *c, const char *prefix)
+{
+    struct catalog_subject *const *all = catalog_get_sorted(c);
+    size_t count = ox_map_count(&c->subjects), len = ox_starts_with(prefix, ":*:") ? 0 : strlen(prefix);
+    return (struct subject_range){all + OX_LOWER_BOUND(i, count, strncmp(all[i]->name, prefix, len) < 0),
+                                  all + OX_LOWER_BOUND(i, count, strncmp(all[i]->name, prefix, len) <= 0)};
+}
+
 void decide_subjects(struct ox_registry_decision *d)
 {
     OX_CLEANUP(page_close)
     struct page p = page_open(d, INT32_MAX);
     OX_CLEANUP(ox_free_ptr)
     char *prefix = list_dup_prefix(d, ":*:");
-    for (struct catalog_subject *const *s = catalog_get_sorted(d->catalog); *s && p.room > 0; s++)
+    struct subject_range range = list_find_range(d->catalog, prefix);
+    for (struct catalog_subject *const *s = range.first; s < range.end && p.room > 0; s++)
         if ((*s)->count > 0 && list_has_prefix(*s, prefix) && !decision_hides(d, (*s)->name) &&
             page_wants(&p, (*s)->live_count == 0))
             page_add(&p, json_string((*s)->name));
@@ -124,7 +138,8 @@ void decide_schemas(struct ox_registry_decision *d)
     char *prefix = list_dup_prefix(d, "");
     const char *rule_type = decision_query(d, "ruleType", NULL);
     bool is_latest_only = decision_flag(d, "latestOnly");
-    for (struct catalog_subject *const *at = catalog_get_sorted(d->catalog); *at && p.room > 0; at++) {
+    struct subject_range range = list_find_range(d->catalog, prefix);
+    for (struct catalog_subject *const *at = range.first; at < range.end && p.room > 0; at++) {
         const struct catalog_subject *s = *at;
         if (s->count == 0 || !list_has_prefix(s, prefix) || decision_hides(d, s->name))
             continue;
