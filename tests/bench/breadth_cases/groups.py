@@ -77,8 +77,8 @@ groups.calls(r"""
     oxbowctl topics describe
     GET /metrics
     GET kafka/groups
-    GET kafka/group-search
-    GET kafka/group-search?after=group-000010
+    each: GET kafka/group-search
+    each: GET kafka/group-search?after=group-000010
     each: GET kafka/group-search?order=lag
     each: GET kafka/group-search?search=01
     each: GET {topic}/deletion-preview

@@ -89,7 +89,7 @@ topics.calls(r"""
     each bucket: GET ownership/(balance|bundles|brokers)
     bucket: GET ownership/*
     each: GET topic-search?search=01
-    GET topic-search?after=public/default/t-000010
+    each: GET topic-search?after=public/default/t-000010
     GET broker-stats/topic-load?topic=persistent://public/default/orders:0
     GET broker-stats/allocator-stats/default
     GET brokers/{cluster}/$broker/ownedNamespaces
@@ -177,7 +177,8 @@ def create_namespaces(session: Session) -> None:
 
 
 namespaces.calls(r"""
-    GET (tenants*|namespaces/{tenant}|auth/namespaces|topic-search|/metrics|clusters|clusters/{cluster})
+    each: GET topic-search
+    GET (tenants*|namespaces/{tenant}|auth/namespaces|/metrics|clusters|clusters/{cluster})
     each: GET (status|broker-stats/load)
     each bucket: GET ownership/(balance|bundles)
     each bucket: oxbowctl brokers bundles -o json
