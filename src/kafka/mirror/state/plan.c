@@ -1,11 +1,13 @@
 // plan.c - a mirror's properties and topics, and their stored form.
 #include "kafka/mirror/state/plan.h"
 
+#include "base/encoding/decimal.h"
 #include "base/encoding/json.h"
 #include "base/text.h"
 #include "broker/catalog/partitions.h"
 #include "client/kafka/security.h"
 #include "kafka/acl/acl.h"
+#include "kafka/mirror/state/plan_cache.h"
 
 #define FORMAT 6
 #define LISTED_FENCE_FORMAT 7
@@ -37,14 +39,19 @@ struct planned_topic *plan_add(struct plan *p, const char *name)
     return t;
 }
 
-void plan_remove(struct plan *p, struct planned_topic *t)
+static void topic_free(struct planned_topic *t)
 {
-    ox_map_remove(&p->topics, &t->node);
     ox_free(t->keep);
     ox_free(t->rescued.items);
     notes_fini(&t->fence_acls);
     ox_free(t->name);
     ox_free(t);
+}
+
+void plan_remove(struct plan *p, struct planned_topic *t)
+{
+    ox_map_remove(&p->topics, &t->node);
+    topic_free(t);
 }
 
 static bool state_forwards(enum topic_state state)
@@ -292,6 +299,18 @@ int64_t plan_keep(const struct planned_topic *t, int32_t partition)
     return partition < t->n_keep ? t->keep[partition] : INT64_MAX;
 }
 
+static void plan_add_copy(struct plan *p, const struct planned_topic *t)
+{
+    struct planned_topic *copy = ox_memdup(t, sizeof *t);
+    copy->node = (struct ox_map_node){0};
+    copy->name = ox_strdup(t->name);
+    copy->fence_acls = (struct ox_map){0};
+    plan_set_fence(copy, t->fence, &t->fence_acls);
+    copy->keep = t->keep ? ox_memdup(t->keep, (size_t)t->n_keep * sizeof *t->keep) : NULL;
+    copy->rescued.items = t->rescued.count ? ox_memdup(t->rescued.items, t->rescued.count * sizeof(struct rescued)) : NULL;
+    ox_map_put_str(&p->topics, &copy->node, copy->name);
+}
+
 void plan_copy(struct plan *to, const struct plan *from)
 {
     *to = *from;
@@ -307,17 +326,8 @@ void plan_copy(struct plan *to, const struct plan *from)
     OX_ASSERT(err == OX_OK);
     OX_MAP_EACH_OF(&from->deleted, const struct note, node, deleted)
         notes_add(&to->deleted, deleted->name, "");
-    PLAN_EACH(from, t) {
-        struct planned_topic *copy = ox_memdup(t, sizeof *t);
-        copy->node = (struct ox_map_node){0};
-        copy->name = ox_strdup(t->name);
-        copy->fence_acls = (struct ox_map){0};
-        plan_set_fence(copy, t->fence, &t->fence_acls);
-        copy->keep = t->keep ? ox_memdup(t->keep, (size_t)t->n_keep * sizeof *t->keep) : NULL;
-        copy->rescued.items =
-            t->rescued.count ? ox_memdup(t->rescued.items, t->rescued.count * sizeof(struct rescued)) : NULL;
-        ox_map_put_str(&to->topics, &copy->node, copy->name);
-    }
+    PLAN_EACH(from, t)
+        plan_add_copy(to, t);
 }
 
 static void filters_fini(struct plan_filters *f)
@@ -545,9 +555,126 @@ static bool topic_decode(struct planned_topic *t, json_t *in)
            t->partitions <= (int32_t)OX_PARTITIONS_MAX;
 }
 
-enum ox_err plan_decode(struct plan *p, struct ox_buf node)
+struct cached_topic {
+    struct ox_buf text;          // its whole member of "topics", with the name
+    struct planned_topic *topic; // in no plan. NULL if the member is not a valid topic
+};
+
+static void cached_fini(struct cached_topic *c)
 {
-    json_auto_t *root = ox_json_parse(node);
+    ox_buf_unref(&c->text);
+    if (c->topic)
+        topic_free(c->topic);
+    c->topic = NULL;
+}
+
+static void cache_truncate(struct plan_cache *cache, size_t count)
+{
+    while (cache->count > count)
+        cached_fini(&cache->topics[--cache->count]);
+}
+
+void plan_cache_fini(struct plan_cache *cache)
+{
+    cache_truncate(cache, 0);
+    ox_free(cache->topics);
+    *cache = (struct plan_cache){};
+}
+
+// The unread part of a node. Only its two outer objects are taken apart here; jansson parses their names and values.
+struct cursor {
+    const char *at, *end;
+};
+
+static void cursor_skip_blanks(struct cursor *c)
+{
+    while (c->at < c->end && *c->at && strchr(" \t\r\n", *c->at))
+        c->at++;
+}
+
+static bool cursor_take(struct cursor *c, char sign)
+{
+    cursor_skip_blanks(c);
+    bool is_next = c->at < c->end && *c->at == sign;
+    c->at += is_next;
+    return is_next;
+}
+
+static json_t *cursor_parse(struct cursor *c)
+{
+    json_error_t outcome;
+    json_t *value = json_loadb(c->at, (size_t)(c->end - c->at), JSON_DECODE_ANY | JSON_DISABLE_EOF_CHECK, &outcome);
+    c->at += value ? outcome.position : 0;
+    return value;
+}
+
+static json_t *cursor_parse_name(struct cursor *c)
+{
+    json_auto_t *name = cursor_parse(c);
+    return json_is_string(name) && cursor_take(c, ':') ? json_incref(name) : NULL;
+}
+
+// False if the next member is not JSON.
+static bool cached_read(struct cached_topic *cached, struct cursor *c)
+{
+    const char *start = c->at;
+    if (cached->topic && cached->text.len <= (size_t)(c->end - start) &&
+        memcmp(start, cached->text.data, cached->text.len) == 0) {
+        c->at += cached->text.len;
+        return true;
+    }
+    cached_fini(cached);
+    json_auto_t *name = cursor_parse_name(c);
+    json_auto_t *value = name ? cursor_parse(c) : NULL;
+    if (!value)
+        return false;
+    cached->text = ox_buf_copy(start, (size_t)(c->at - start));
+    cached->topic = ox_malloc(sizeof *cached->topic);
+    cached->topic->name = ox_strdup(json_string_value(name));
+    if (!topic_decode(cached->topic, value))
+        cached_fini(cached);
+    return true;
+}
+
+// Reads the rest of the object "topics". False if that is not JSON.
+static bool cache_read_topics(struct plan_cache *cache, struct cursor *c)
+{
+    size_t count = 0;
+    for (; !cursor_take(c, '}'); count++) {
+        if (count == cache->count)
+            *OX_APPEND(cache->topics, cache->count, cache->cap) = (struct cached_topic){};
+        if ((count && !cursor_take(c, ',')) || !cached_read(&cache->topics[count], c))
+            return false;
+    }
+    cache_truncate(cache, count);
+    return true;
+}
+
+// Returns the node's members, with an empty object for the topics, which are now in the cache. NULL if it is not JSON.
+static json_t *cache_read(struct plan_cache *cache, struct ox_buf node)
+{
+    const char *text = node.len ? (const char *)node.data : "";
+    struct cursor c = {text, text + node.len};
+    json_auto_t *root = json_object();
+    if (!cursor_take(&c, '{'))
+        return NULL;
+    while (!cursor_take(&c, '}')) {
+        json_auto_t *name = !json_object_size(root) || cursor_take(&c, ',') ? cursor_parse_name(&c) : NULL;
+        if (!name)
+            return NULL;
+        bool are_topics = strcmp(json_string_value(name), "topics") == 0 && cursor_take(&c, '{');
+        json_t *value = !are_topics ? cursor_parse(&c) : cache_read_topics(cache, &c) ? json_object() : NULL;
+        if (!value)
+            return NULL;
+        json_object_set_new(root, json_string_value(name), value);
+    }
+    cursor_skip_blanks(&c);
+    return c.at == c.end ? json_incref(root) : NULL;
+}
+
+enum ox_err plan_cache_decode(struct plan_cache *cache, struct plan *p, struct ox_buf node)
+{
+    json_auto_t *root = cache_read(cache, node);
     json_t *config, *topics;
     const char *cluster_id;
     if (ox_json_int(root, "format") > LISTED_FENCE_FORMAT)
@@ -560,10 +687,12 @@ enum ox_err plan_decode(struct plan *p, struct ox_buf node)
             return OX_E_CORRUPT;
         ox_kv_add(&p->config, key, json_string_value(value));
     }
-    OX_JSON_MEMBERS(topics, key, value) {
-        if (!topic_decode(plan_add(p, key), value))
+    for (size_t i = 0; json_is_object(topics) && i < cache->count; i++) {
+        const struct planned_topic *t = cache->topics[i].topic;
+        if (!t || plan_find(p, t->name))
             return OX_E_CORRUPT;
-        p->may_demote |= plan_writes_back(plan_find(p, key));
+        plan_add_copy(p, t);
+        p->may_demote |= plan_writes_back(t);
     }
     OX_JSON_EACH(json_object_get(root, "deleted"), name) {
         if (!json_is_string(name))
@@ -578,60 +707,171 @@ enum ox_err plan_decode(struct plan *p, struct ox_buf node)
     return !homes_decode(&p->homes, json_object_get(root, "homes")) || plan_configure(p, &why) ? OX_E_CORRUPT : OX_OK;
 }
 
+enum ox_err plan_decode(struct plan *p, struct ox_buf node)
+{
+    OX_CLEANUP(plan_cache_fini)
+    struct plan_cache cache = {};
+    return plan_cache_decode(&cache, p, node);
+}
+
+// Each change writes all topics, so their text is made without a tree of JSON values. The names are literals.
+#define PUT_NAME(out, name) ox_str_add(out, ",\"" name "\":", sizeof name + 3)
+#define PUT_INT(out, name, value) (PUT_NAME(out, name), ox_decimal_add(out, value))
+#define PUT_BOOL(out, name, value) (PUT_NAME(out, name), ox_str_adds(out, (value) ? "true" : "false"))
+#define PUT_JSON(out, name, give_value) (PUT_NAME(out, name), text_add_json(out, give_value))
+
+static void text_add_json(struct ox_str *out, json_t *give_value)
+{
+    ox_json_append(out, give_value, 0);
+    json_decref(give_value);
+}
+
+static void text_add_string(struct ox_str *out, const char *text)
+{
+    const char *end = text;
+    while (*end >= ' ' && *end <= '~' && *end != '"' && *end != '\\')
+        end++;
+    if (*end) {
+        text_add_json(out, ox_json_string(text));
+        return;
+    }
+    ox_str_add(out, "\"", 1);
+    ox_str_add(out, text, (size_t)(end - text));
+    ox_str_add(out, "\"", 1);
+}
+
+static void keep_encode(struct ox_str *out, const struct planned_topic *t)
+{
+    PUT_NAME(out, "keep");
+    ox_str_adds(out, "[");
+    for (int32_t i = 0; i < t->n_keep; i++) {
+        ox_str_adds(out, i ? "," : "");
+        ox_decimal_add(out, t->keep[i]);
+    }
+    ox_str_adds(out, "]");
+}
+
+static void topic_encode_rescued(struct ox_str *out, const struct rescued_list *list)
+{
+    PUT_NAME(out, "rescued");
+    for (size_t i = 0; i < list->count; i++)
+        if (list->items[i].pending.producer_id) {
+            text_add_json(out, rescued_encode(list));
+            return;
+        }
+    for (size_t i = 0; i < list->count; i++) {
+        ox_str_adds(out, i ? "},{\"partition\":" : "[{\"partition\":");
+        ox_decimal_add(out, list->items[i].partition);
+        PUT_INT(out, "next", list->items[i].next);
+    }
+    ox_str_adds(out, "}]");
+}
+
+static void topic_encode_copying(struct ox_str *out, const struct planned_topic *t)
+{
+    PUT_BOOL(out, "sharesId", t->shares_id);
+    PUT_INT(out, "partitions", t->partitions);
+    PUT_INT(out, "run", t->run);
+    PUT_INT(out, "phase", t->phase);
+    PUT_BOOL(out, "paused", t->paused);
+    PUT_BOOL(out, "truncates", t->truncates);
+    PUT_INT(out, "attempt", t->attempt);
+    if (t->keep)
+        keep_encode(out, t);
+    PUT_INT(out, "failedOverMs", t->failed_over_ms);
+    if (t->recopies)
+        PUT_BOOL(out, "recopies", true);
+    if (t->aligns_commits)
+        PUT_BOOL(out, "alignsCommits", true);
+    if (t->deletion)
+        PUT_INT(out, "deletion", t->deletion);
+    if (t->added) {
+        PUT_INT(out, "added", t->added);
+        PUT_BOOL(out, "recreated", t->recreated);
+    }
+}
+
+static void topic_encode_move(struct ox_str *out, const struct planned_topic *t)
+{
+    if (plan_keeps_producers(t) || t->fence) {
+        PUT_BOOL(out, "forwarding", plan_keeps_producers(t));
+        PUT_BOOL(out, "promoting", t->state == TOPIC_PROMOTING);
+        PUT_BOOL(out, "promoted", plan_is_promoted(t));
+        PUT_INT(out, "fence", t->fence);
+        PUT_INT(out, "unfencedMs", t->unfenced_ms);
+    }
+    if (t->fence == FENCE_LISTED)
+        PUT_JSON(out, "fenceAcls", notes_encode_names(&t->fence_acls));
+    if (t->has_stale_groups)
+        PUT_BOOL(out, "hasStaleGroups", true);
+    if (t->rescued.count)
+        topic_encode_rescued(out, &t->rescued);
+}
+
+static void topic_encode_write_back(struct ox_str *out, const struct plan *p, const struct planned_topic *t)
+{
+    if (plan_will_write_back(p, t) || t->history.written_back) {
+        PUT_BOOL(out, "writesBack", plan_will_write_back(p, t));
+        PUT_BOOL(out, "writtenBack", t->history.written_back);
+        PUT_BOOL(out, "demoting", t->state == TOPIC_DEMOTING);
+        PUT_BOOL(out, "demoted", t->history.demoted);
+    }
+    if (t->joins_producers) {
+        PUT_BOOL(out, "joinsProducers", true);
+        PUT_BOOL(out, "aliased", t->history.aliased);
+    }
+    if (t->awaits_undo)
+        PUT_BOOL(out, "awaitsUndo", true);
+    if (t->lacks_fillers && (plan_will_write_back(p, t) || t->awaits_undo))
+        PUT_BOOL(out, "lacksFillers", true);
+}
+
+static void topics_encode(struct ox_str *out, const struct plan *p)
+{
+    const char *comma = "";
+    PUT_NAME(out, "topics");
+    ox_str_adds(out, "{");
+    PLAN_EACH(p, t) {
+        ox_str_adds(out, comma);
+        text_add_string(out, t->name);
+        ox_str_adds(out, ":{\"id\":");
+        text_add_string(out, ox_kafka_uuid_format(t->id).text);
+        topic_encode_copying(out, t);
+        topic_encode_move(out, t);
+        topic_encode_write_back(out, p, t);
+        ox_str_adds(out, "}");
+        comma = ",";
+    }
+    ox_str_adds(out, "}");
+}
+
+static int plan_choose_format(const struct plan *p)
+{
+    PLAN_EACH(p, t)
+        if (t->fence == FENCE_LISTED)
+            return LISTED_FENCE_FORMAT;
+    return FORMAT;
+}
+
 struct ox_buf plan_encode(const struct plan *p)
 {
-    json_t *config = json_object(), *topics = json_object();
-    int format = FORMAT;
+    json_t *config = json_object(), *homes = homes_encode(&p->homes);
     for (size_t i = 0; i < p->config.count; i++)
         json_object_set_new(config, p->config.pairs[i].key, json_string(p->config.pairs[i].value));
-    PLAN_EACH(p, t) {
-        json_t *keep = t->keep ? json_array() : NULL;
-        for (int32_t i = 0; t->keep && i < t->n_keep; i++)
-            json_array_append_new(keep, json_integer(t->keep[i]));
-        json_t *out = json_pack("{s:s, s:b, s:i, s:I, s:i, s:b, s:b, s:I, s:o*}", "id",
-                                ox_kafka_uuid_format(t->id).text, "sharesId", t->shares_id, "partitions", t->partitions,
-                                "run", (json_int_t)t->run, "phase", t->phase, "paused", t->paused, "truncates",
-                                t->truncates, "attempt", (json_int_t)t->attempt, "keep", keep);
-        json_object_set_new(out, "failedOverMs", json_integer(t->failed_over_ms));
-        if (t->recopies)
-            json_object_set_new(out, "recopies", json_true());
-        if (t->aligns_commits)
-            json_object_set_new(out, "alignsCommits", json_true());
-        if (t->deletion)
-            json_object_set_new(out, "deletion", json_integer(t->deletion));
-        if (t->added)
-            json_object_update_new(out, json_pack("{s:I, s:b}", "added", (json_int_t)t->added, "recreated", t->recreated));
-        if (plan_keeps_producers(t) || t->fence)
-            json_object_update_new(out, json_pack("{s:b, s:b, s:b, s:i, s:I}", "forwarding", plan_keeps_producers(t),
-                                                  "promoting", t->state == TOPIC_PROMOTING, "promoted", plan_is_promoted(t),
-                                                  "fence", t->fence, "unfencedMs", (json_int_t)t->unfenced_ms));
-        if (t->fence == FENCE_LISTED) {
-            json_object_set_new(out, "fenceAcls", notes_encode_names(&t->fence_acls));
-            format = LISTED_FENCE_FORMAT;
-        }
-        if (t->has_stale_groups)
-            json_object_set_new(out, "hasStaleGroups", json_true());
-        if (t->rescued.count)
-            json_object_set_new(out, "rescued", rescued_encode(&t->rescued));
-        if (plan_will_write_back(p, t) || t->history.written_back)
-            json_object_update_new(out, json_pack("{s:b, s:b, s:b, s:b}", "writesBack", plan_will_write_back(p, t),
-                                                  "writtenBack", t->history.written_back, "demoting",
-                                                  t->state == TOPIC_DEMOTING, "demoted", t->history.demoted));
-        if (t->joins_producers)
-            json_object_update_new(out, json_pack("{s:b, s:b}", "joinsProducers", true, "aliased", t->history.aliased));
-        if (t->awaits_undo)
-            json_object_set_new(out, "awaitsUndo", json_true());
-        if (t->lacks_fillers && (plan_will_write_back(p, t) || t->awaits_undo))
-            json_object_set_new(out, "lacksFillers", json_true());
-        json_object_set_new(topics, t->name, out);
-    }
-    json_auto_t *root = json_pack("{s:i, s:s, s:o, s:o, s:o*}", "format", format, "clusterId", p->cluster_id, "config",
-                                  config, "topics", topics, "homes", homes_encode(&p->homes));
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str out = {};
+    ox_str_addf(&out, "{\"format\":%d", plan_choose_format(p));
+    PUT_JSON(&out, "clusterId", json_string(p->cluster_id));
+    PUT_JSON(&out, "config", config);
+    topics_encode(&out, p);
+    if (homes)
+        PUT_JSON(&out, "homes", homes);
     if (ox_map_count(&p->deleted))
-        json_object_set_new(root, "deleted", notes_encode_names(&p->deleted));
+        PUT_JSON(&out, "deleted", notes_encode_names(&p->deleted));
     if (p->measured_interval_ms)
-        json_object_set_new(root, "commitIntervalMs", json_integer(p->measured_interval_ms));
+        PUT_INT(&out, "commitIntervalMs", p->measured_interval_ms);
     if (p->deleted_epoch)
-        json_object_set_new(root, "deletedEpoch", json_integer(p->deleted_epoch));
-    return ox_json_encode(root, 0);
+        PUT_INT(&out, "deletedEpoch", p->deleted_epoch);
+    ox_str_adds(&out, "}");
+    return ox_buf_copy(out.data, out.len);
 }

@@ -6,6 +6,8 @@
 
 #include <cmocka.h>
 
+#include "kafka/mirror/state/plan_cache.h"
+
 // The JSON is written with single quotes.
 #define FORWARDING(forwarding, promoting, promoted, fence)                                              \
     ",'forwarding':" #forwarding ",'promoting':" #promoting ",'promoted':" #promoted ",'fence':" #fence \
@@ -52,7 +54,15 @@ static const struct row {
     {TOPIC_FAILED_OVER, 2, PHASE_STOPPING, FORWARDED, ""},
     {TOPIC_FAILED_OVER, 1, PHASE_STOPPED, FORWARDED, ""},
     {TOPIC_FAILED_OVER, 3, PHASE_STOPPED, ",'rescued':[{'partition':0,'next':5}]", ""},
+    {TOPIC_FAILED_OVER, 3, PHASE_STOPPED, ",'rescued':[{'partition':0,'next':5},{'partition':2,'next':7}]", ""},
 };
+
+static char *text_requote(char *text)
+{
+    for (char *quote = text; (quote = strchr(quote, '\''));)
+        *quote = '"';
+    return text;
+}
 
 static char *row_dup_node(const struct row *row, int format)
 {
@@ -61,9 +71,7 @@ static char *row_dup_node(const struct row *row, int format)
                              "'attempt':0,'failedOverMs':0%s}}%s}",
                              format, row->format == 4 ? "'mirror.acl.exclude':'*'" : "", (int)row->phase, row->members,
                              row->homes);
-    for (char *quote = node; (quote = strchr(quote, '\''));)
-        *quote = '"';
-    return node;
+    return text_requote(node);
 }
 
 static void test_each_stored_form_has_its_state_and_keeps_its_members(void **state)
@@ -87,6 +95,94 @@ static void test_each_stored_form_has_its_state_and_keeps_its_members(void **sta
     }
 }
 
+#define FULL_TOPIC                                                                                                     \
+    "{'id':'AQEBAQEBAQEBAQEBAQEBAQ','sharesId':true,'partitions':2,'run':17,'phase':4,'paused':true,'truncates':true," \
+    "'attempt':3,'keep':[5,9223372036854775807],'failedOverMs':8,'recopies':true,'alignsCommits':true,'deletion':1,"   \
+    "'added':6,'recreated':true,'forwarding':true,'promoting':false,'promoted':true,'fence':3,'unfencedMs':9,"         \
+    "'fenceAcls':['2 4 User:\\'a'],'hasStaleGroups':true,'rescued':[{'partition':0,'next':5},{'partition':1,'next':0," \
+    "'pending':{'producerId':7,'next':2,'topic':'t','topicId':'AQEBAQEBAQEBAQEBAQEBAQ','partition':1,'leaderEpoch':4," \
+    "'offset':3}}]" BACK(true, true, false, true) JOINS(true) ",'awaitsUndo':true,'lacksFillers':true}"
+#define NODE(topics, more) "{'format':7,'clusterId':'c','config':{},'topics':{" topics "}" more "}"
+
+static void test_a_cache_gives_each_node_its_own_result(void **)
+{
+    static const struct {
+        const char *node;
+        enum ox_err err;
+    } nodes[] = {
+        {NODE("'a':" FULL_TOPIC ",'b\\'':" FULL_TOPIC,
+              HOMES("") ",'deleted':['d'],'commitIntervalMs':5,'deletedEpoch':2"),
+         OX_OK},
+        {NODE("'b':" FULL_TOPIC, ""), OX_OK},
+        {NODE("'b':" FULL_TOPIC ",", ""), OX_E_CORRUPT},
+        {NODE("'b':" FULL_TOPIC "'c':" FULL_TOPIC, ""), OX_E_CORRUPT},
+        {NODE("'b':" FULL_TOPIC ",'b':" FULL_TOPIC, ""), OX_E_CORRUPT},
+        {NODE("'b':" FULL_TOPIC, "") "x", OX_E_CORRUPT},
+        {NODE("'b':{}", ""), OX_E_CORRUPT},
+        {"{'topics':{'b':1},'format':8}", OX_E_UNSUPPORTED},
+        {" { 'topics' : [ ] , 'format' : 8 }\n", OX_E_UNSUPPORTED},
+        {NODE("'b':" FULL_TOPIC, ""), OX_OK},
+    };
+    OX_CLEANUP(plan_cache_fini)
+    struct plan_cache cache = {};
+    for (size_t i = 0; i < OX_COUNT(nodes); i++) {
+        OX_CLEANUP(ox_free_ptr)
+        char *node = text_requote(ox_strdup(nodes[i].node));
+        size_t whole = strlen(node);
+        for (size_t len = nodes[i].err ? whole : 0; len <= whole; len++) {
+            OX_CLEANUP(plan_fini)
+            struct plan plan = {};
+            enum ox_err err = plan_cache_decode(&cache, &plan, ox_buf_static(node, len));
+            assert_int_equal(err, len < whole ? OX_E_CORRUPT : nodes[i].err);
+            OX_CLEANUP(ox_buf_unref)
+            struct ox_buf again = err ? ox_buf_empty() : plan_encode(&plan);
+            assert_true(err || ox_buf_equal(again, ox_buf_static(node, len)));
+        }
+    }
+}
+
+static size_t json_allocations;
+
+static void *json_allocate(size_t size)
+{
+    json_allocations++;
+    return ox_malloc_raw(size);
+}
+
+// For storing and reading a plan in which one topic has changed.
+static size_t count_json_allocations(int topics)
+{
+    OX_CLEANUP(plan_cache_fini)
+    struct plan_cache cache = {};
+    OX_CLEANUP(plan_fini)
+    struct plan plan = {.cluster_id = ox_strdup("c")};
+    for (int i = 0; i < topics; i++) {
+        OX_CLEANUP(ox_free_ptr)
+        char *name = ox_asprintf("t%d", i);
+        struct planned_topic *t = plan_add(&plan, name);
+        t->partitions = 1;
+        rescued_set(&t->rescued, &(struct rescued){.next = 5});
+    }
+    for (int run = 1; run <= 2; run++) {
+        json_allocations = 0;
+        plan_find(&plan, "t3")->run = run;
+        OX_CLEANUP(ox_buf_unref)
+        struct ox_buf node = plan_encode(&plan);
+        OX_CLEANUP(plan_fini)
+        struct plan read = {};
+        assert_int_equal(plan_cache_decode(&cache, &read, node), OX_OK);
+        assert_int_equal(plan_find(&read, "t3")->run, run);
+        assert_int_equal(ox_map_count(&read.topics), topics);
+    }
+    return json_allocations;
+}
+
+static void test_a_change_makes_no_json_values_for_the_other_topics(void **)
+{
+    json_set_alloc_funcs(json_allocate, ox_free);
+    assert_int_equal(count_json_allocations(10), count_json_allocations(100));
+}
+
 static void test_a_name_at_which_an_exclusion_gives_up_is_not_selected(void **)
 {
     static const char costly[] = "xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx", exclusion[] = "(x+x+)+\\1[yz]";
@@ -105,6 +201,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_each_stored_form_has_its_state_and_keeps_its_members),
+        cmocka_unit_test(test_a_cache_gives_each_node_its_own_result),
+        cmocka_unit_test(test_a_change_makes_no_json_values_for_the_other_topics),
         cmocka_unit_test(test_a_name_at_which_an_exclusion_gives_up_is_not_selected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -2,6 +2,7 @@
 #include "kafka/mirror/state/registry.h"
 
 #include "kafka/acl/store.h"
+#include "kafka/mirror/state/plan_cache.h"
 #include "kafka/topics/catalog.h"
 #include "kafka/topics/change.h"
 
@@ -34,6 +35,16 @@ void mirror_explain_size(const struct ox_mirrors *m, const char *topic, int64_t 
 }
 
 // ---- the view
+
+struct viewed_mirror {
+    struct mirror mirror;
+    struct plan_cache cache;
+};
+
+static struct viewed_mirror *viewed_of(struct mirror *mirror)
+{
+    return CONTAINER_OF(mirror, struct viewed_mirror, mirror);
+}
 
 struct mirror *registry_find(const struct ox_mirrors *m, const char *name)
 {
@@ -72,7 +83,8 @@ static struct mirror *mirror_get(struct ox_mirrors *m, const char *name)
     struct ox_map_node *n = ox_map_find_str(&m->mirrors, name);
     if (n)
         return MIRROR_OF(n);
-    struct mirror *mirror = ox_malloc(sizeof *mirror);
+    struct viewed_mirror *viewed = ox_malloc(sizeof *viewed);
+    struct mirror *mirror = &viewed->mirror;
     *mirror = (struct mirror){.all = m, .name = ox_strdup(name)};
     ox_list_init(&mirror->row_waiters);
     ox_map_put_str(&m->mirrors, &mirror->node, mirror->name);
@@ -93,7 +105,8 @@ void registry_forget(struct mirror *mirror)
     status_fini(&mirror->status);
     notes_fini(&mirror->coordinators);
     ox_free(mirror->name);
-    ox_free(mirror);
+    plan_cache_fini(&viewed_of(mirror)->cache);
+    ox_free(viewed_of(mirror));
 }
 
 // Before the catalog has been read, a local topic would look like one that the source may create.
@@ -124,7 +137,7 @@ static void registry_changed(struct subtree *nodes, const char *key, const struc
     struct plan plan = {0};
     OX_CLEANUP(ox_str_fini)
     struct ox_str why = {0};
-    enum ox_err err = node ? plan_decode(&plan, node->value) : OX_OK;
+    enum ox_err err = node ? plan_cache_decode(&viewed_of(mirror)->cache, &plan, node->value) : OX_OK;
     PLAN_EACH(&plan, t) {
         if (mirror_name_check(t->name))
             err = OX_E_CORRUPT;
@@ -202,6 +215,12 @@ struct ox_source *ox_mirror_source(struct ox_mirrors *m, const char *mirror)
 
 // ---- changing a plan
 
+static enum ox_err update_decode(struct registry_update *u, struct plan *plan)
+{
+    struct mirror *mirror = registry_find(u->all, u->name);
+    return mirror ? plan_cache_decode(&viewed_of(mirror)->cache, plan, u->node.value) : plan_decode(plan, u->node.value);
+}
+
 static enum ox_err update_edit(struct ox_meta_update *node)
 {
     struct registry_update *u = CONTAINER_OF(node, struct registry_update, node);
@@ -209,7 +228,7 @@ static enum ox_err update_edit(struct ox_meta_update *node)
         return u->creates ? OX_E_EXISTS : OX_E_NOT_FOUND;
     OX_CLEANUP(plan_fini)
     struct plan plan = {0};
-    enum ox_err err = u->creates ? OX_OK : plan_decode(&plan, node->value);
+    enum ox_err err = u->creates ? OX_OK : update_decode(u, &plan);
     bool forwarded = plan_has_forwarded(&plan);
     if (!err)
         err = u->edit(u, &plan);
