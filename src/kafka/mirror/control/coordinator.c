@@ -202,6 +202,7 @@ static void coordinator_free(struct coordinator *c)
     group_snapshot_free(&c->deferred);
     notes_fini(&c->missing);
     notes_fini(&c->continued);
+    notes_fini(&c->settled);
     if (c->left_behind.registry)
         ox_metric_fini(&c->left_behind);
     c->mirror->coordinator = NULL;

@@ -33,6 +33,7 @@ struct coordinator {
     struct group_snapshot *deferred; // see struct ox_mirror_sync
     struct ox_map missing;           // notes: by forwarded topic, the loop's time since which the source has lacked it
     struct ox_map continued;         // the set of topics whose source continued their copy at the last refresh
+    struct ox_map settled;           // notes: by topic, the fingerprint with which its last edit changed nothing
     struct ox_metric left_behind;
 };
 

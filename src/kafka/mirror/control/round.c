@@ -2,6 +2,7 @@
 // quotas, release the topics that have failed over, and record the new phases. A new coordinator can repeat any step.
 #include <stdlib.h>
 
+#include "base/encoding/decimal.h"
 #include "broker/catalog/partitions.h"
 #include "io/age.h"
 #include "kafka/mirror/control/configs.h"
@@ -32,6 +33,7 @@ struct task {
     bool is_trusted;                   // so it had at the last refresh
     bool is_compared;                  // since it was sealed, all its partitions have been compared with the source
     bool deleted;                      // the source has deleted the topic, or the round has deleted its copy
+    int64_t fingerprint;               // when its edit began
     struct ox_mirror_topic_edit edit;
     struct ox_partitions_delete discard;
 };
@@ -48,7 +50,7 @@ struct round {
     bool asked_source, releasing, advanced;
     uint64_t syncs_asked; // when it began
     enum ox_err err;
-    struct ox_map errors, warnings, losses, omissions, unknowns, missing, continued; // notes, by topic
+    struct ox_map errors, warnings, losses, omissions, unknowns, missing, continued, settled; // notes, by topic
     struct ox_op stored;
     struct source_metadata metadata;
     struct overlaps overlaps;
@@ -185,6 +187,70 @@ static bool task_has_lost(const struct task *k)
     return false;
 }
 
+// FNV-1a, with the terminating zero.
+static uint64_t hash_text(uint64_t hash, const char *text)
+{
+    do
+        hash = (hash ^ (uint8_t)*text) * 0x100000001b3;
+    while (*text++);
+    return hash;
+}
+
+static uint64_t hash_number(uint64_t hash, int64_t number)
+{
+    char room[OX_DECIMAL_BYTES];
+    return hash_text(hash, ox_decimal(number, room));
+}
+
+static uint64_t hash_list(uint64_t hash, const struct ox_kv *list)
+{
+    for (size_t i = 0; i < list->count; i++)
+        hash = hash_text(hash_text(hash, list->pairs[i].key), list->pairs[i].value);
+    return hash_number(hash, (int64_t)list->count);
+}
+
+// Covers all that the edit of a copy depends on. 0 if the edit has more to do than to follow the source.
+static int64_t task_fingerprint(const struct task *k)
+{
+    const struct planned_topic *t = k->planned;
+    const struct source_topic *source = k->source;
+    const struct ox_kafka_topic *local = ox_kafka_topic_find(k->round->all->server, t->name);
+    if (t->phase != PHASE_COPYING || t->deletion || t->paused || k->behind || !source || source->configs_error ||
+        !local || !ox_kafka_uuid_equal(local->id, t->id) || local->mirror.run != t->run || !local->mirror.read_only ||
+        local->partitions != t->partitions || source->n_partitions != t->partitions)
+        return 0;
+    const int64_t numbers[] = {t->run,
+                               k->source_epoch,
+                               k->is_trusted,
+                               source->replication_factor,
+                               local->mirror.epoch,
+                               local->replication_factor,
+                               source->cluster != NULL};
+    const struct ox_kv *lists[] = {&k->round->plan.config, &source->configs, &source->overrides,
+                                   &source->defaults,      &local->configs,  &local->inherited,
+                                   &local->defaults,       &local->followed, &local->clusters};
+    uint64_t hash = hash_text(0xcbf29ce484222325, source->cluster ? source->cluster : "");
+    for (size_t i = 0; i < OX_COUNT(numbers); i++)
+        hash = hash_number(hash, numbers[i]);
+    for (size_t i = 0; i < OX_COUNT(lists); i++)
+        hash = hash_list(hash, lists[i]);
+    return (int64_t)(hash >> 1);
+}
+
+static void task_note_settled(const struct task *k)
+{
+    char room[OX_DECIMAL_BYTES];
+    notes_add(&k->round->settled, k->planned->name, ox_decimal(k->fingerprint, room));
+}
+
+// An edit reads the topic from the metadata store, which is most of the cost of a round. One that has changed nothing is
+// therefore not repeated until its inputs, or the topic in the catalog, change.
+static bool task_is_settled(const struct task *k)
+{
+    const char *noted = notes_last(&k->round->coordinator->settled, k->planned->name);
+    return k->fingerprint && noted && strtoll(noted, NULL, 10) == k->fingerprint;
+}
+
 static void task_edited(struct ox_op *op)
 {
     struct task *k = CONTAINER_OF(op, struct task, edit.op);
@@ -207,6 +273,8 @@ static void task_edited(struct ox_op *op)
     } else if (t->phase == PHASE_COPYING && k->edit.partitions > t->partitions) {
         t->partitions = k->edit.partitions;
         r->advanced = true;
+    } else if (k->fingerprint && k->fingerprint == task_fingerprint(k)) {
+        task_note_settled(k);
     }
     if (--r->pending == 0)
         ox_seq_resume(&r->seq, OX_OK);
@@ -258,6 +326,12 @@ static void task_edit(struct task *k)
         task_discard(k);
     if (t->state == TOPIC_PROMOTING || t->deletion == DELETION_DISCARDING || (r->releasing ? !task_is_sealed(k) : !due))
         return;
+    k->fingerprint = task_fingerprint(k);
+    if (task_is_settled(k)) {
+        task_note_settled(k);
+        return;
+    }
+    notes_remove(&r->coordinator->settled, t->name);
     k->edit = (struct ox_mirror_topic_edit){
         .name = t->name,
         .id = t->id,
@@ -502,8 +576,10 @@ static ox_step round_record(struct ox_seq *s)
     round_report_patterns(r);
     r->coordinator->mirror->syncs_served = r->syncs_asked;
     ox_op_finish_all(&r->all->progress_waiters, OX_OK);
-    if (r->asked_source)
+    if (r->asked_source) {
         notes_move(&r->coordinator->mirror->status.topic_errors, &r->errors);
+        notes_move(&r->coordinator->settled, &r->settled);
+    }
     return OX_GOTO(s, round_store_phases);
 }
 
@@ -756,6 +832,7 @@ static void round_done(struct ox_seq *s)
     notes_fini(&r->losses);
     notes_fini(&r->omissions);
     notes_fini(&r->unknowns);
+    notes_fini(&r->settled);
     plan_fini(&r->plan);
     ox_topic_put(r->log->topic);
     ox_free(r->tasks);

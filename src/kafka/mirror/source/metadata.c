@@ -12,6 +12,7 @@
 #define WRITE_OPERATION (1 << 4)
 #define WITH_EPOCHS 7 // versions of Metadata
 #define WITH_PERMISSIONS 8
+#define DESCRIBED_AT_ONCE 200u // topics: a response has about 40 configs for each, and is decoded in one piece
 
 const char *source_error_text(int16_t error)
 {
@@ -160,6 +161,8 @@ static bool defaults_ask(struct source_metadata *v)
 
 // ---- Metadata, and the configs in effect
 
+static bool configs_ask_next(struct source_metadata *v);
+
 static void configs_answered(struct ox_op *op)
 {
     struct source_metadata *v = CONTAINER_OF(op, struct source_metadata, configs_call.op);
@@ -183,19 +186,18 @@ static void configs_answered(struct ox_op *op)
         }
     }
     v->why = v->configs_call.why;
-    if (op->err || !v->defaults || !defaults_ask(v))
+    if (op->err || !(configs_ask_next(v) || (v->defaults && defaults_ask(v))))
         ox_op_finish(&v->op, op->err);
 }
 
-// Asks for the `cluster_keys` of each topic, or for all configs if `keys` is NULL.
+// Asks for the `cluster_keys` of each topic in the request, or for all configs if `keys` is NULL.
 static void configs_call(struct source_metadata *v, const char **keys, void (*answered)(struct ox_op *op))
 {
     struct oxk_describe_configs_request *request = &v->configs_request;
-    request->resources = ox_realloc(request->resources, ox_map_count(&v->topics), sizeof *request->resources);
-    request->n_resources = 0;
-    OX_MAP_EACH_OF(&v->topics, struct source_topic, node, topic)
-        request->resources[request->n_resources++] = (struct oxk_describe_configs_request_resource){
-            TOPIC_RESOURCE, topic->name, keys, keys ? OX_COUNT(v->cluster_keys) : 0};
+    for (size_t i = 0; i < request->n_resources; i++) {
+        request->resources[i].configuration_keys = keys;
+        request->resources[i].n_configuration_keys = keys ? OX_COUNT(v->cluster_keys) : 0;
+    }
     ox_kafka_call_fini(&v->configs_call.call);
     v->configs_call = (struct ox_source_call){
         .key = OX_KAFKA_API_DESCRIBE_CONFIGS, .version_min = 1, .version_max = 4, .node = OX_SOURCE_ANY};
@@ -223,15 +225,32 @@ static void cluster_answered(struct ox_op *op)
         configs_call(v, NULL, configs_answered);
 }
 
-// A mirror with a client id of its own has to ask for the source's clusterName.
-static void configs_ask(struct source_metadata *v)
+// Replaces the topics in the request by the ones after them. False if there are none.
+static bool configs_choose_next(struct source_metadata *v)
 {
+    struct oxk_describe_configs_request *request = &v->configs_request;
+    const char *last = request->n_resources ? request->resources[request->n_resources - 1].resource_name : NULL;
+    struct ox_map_node *n = last ? ox_map_next(&source_metadata_find(v, last)->node) : ox_map_first(&v->topics);
+    if (!request->resources)
+        request->resources = ox_calloc(OX_MIN(ox_map_count(&v->topics), DESCRIBED_AT_ONCE), sizeof *request->resources);
+    for (request->n_resources = 0; n && request->n_resources < DESCRIBED_AT_ONCE; n = ox_map_next(n))
+        request->resources[request->n_resources++] = (struct oxk_describe_configs_request_resource){
+            TOPIC_RESOURCE, .resource_name = CONTAINER_OF(n, struct source_topic, node)->name};
+    return request->n_resources > 0;
+}
+
+// False if all topics have been described. A mirror with a client id of its own has to ask for the source's clusterName.
+static bool configs_ask_next(struct source_metadata *v)
+{
+    if (!configs_choose_next(v))
+        return false;
     v->cluster_keys[0] = OX_MIRROR_CLUSTER_CONFIG;
     v->cluster_keys[1] = OX_MIRROR_SENDERS_CONFIG;
     if (strcmp(ox_source_client_id(v->source), OX_MIRROR_CLIENT_ID) == 0)
         configs_call(v, NULL, configs_answered);
     else
         configs_call(v, v->cluster_keys, cluster_answered);
+    return true;
 }
 
 static void topic_take(struct source_topic *t, const struct oxk_metadata_response_topic *in)
@@ -281,9 +300,7 @@ static void metadata_answered(struct ox_op *op)
         if (t)
             topic_take(t, &v->listing->topics[i]);
     }
-    if (!op->err && v->configs && ox_map_count(&v->topics))
-        configs_ask(v);
-    else
+    if (op->err || !v->configs || !configs_ask_next(v))
         ox_op_finish(&v->op, op->err);
 }
 
