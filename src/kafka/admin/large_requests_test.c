@@ -418,6 +418,27 @@ static void test_a_fetch_notes_its_records_in_slices(void **state)
     assert_in_range(scene_peak(t, scene_fetch(t, WIDE), count_used_bytes), 1, few);
 }
 
+// The last partition is empty, so it rests until it closes.
+static void test_partitions_close_while_a_fetch_notes_its_records(void **state)
+{
+    struct scene *t = *state;
+    kafka_create_topic(&t->w, "wide", MANY, NULL);
+    kafka_wait(&t->w, scene_produce(t, "wide", MANY - 1));
+    for (size_t i = 0; i < 2; i++)
+        kafka_wait(&t->w, scene_fetch(t, MANY));
+    struct ox_kafka_call *call = scene_fetch(t, MANY);
+    while (count_used_bytes(t) == 0)
+        assert_true(ox_sim_step(t->w.rig.sim));
+    OX_MAP_EACH_OF(&t->w.rig.shard.topics, struct ox_topic, by_name, topic)
+        if (topic->name.partition >= MANY - 2)
+            ox_topic_fail(topic, OX_E_TOPIC_FENCED);
+    const struct oxk_fetch_response *response = kafka_wait(&t->w, call);
+    assert_int_equal(response->responses->partitions[MANY - 2].records.n_parts, 1);
+    assert_int_equal(response->responses->partitions[MANY - 1].error_code, OX_KAFKA_NOT_LEADER_OR_FOLLOWER);
+    response = kafka_wait(&t->w, scene_fetch(t, MANY));
+    assert_int_equal(response->responses->partitions[MANY - 1].error_code, OX_KAFKA_NONE);
+}
+
 static void test_times_are_searched_in_slices(void **state)
 {
     struct scene *t = *state;
@@ -467,6 +488,7 @@ int main(void)
         SCENE_TEST(test_a_stop_or_a_crash_ends_the_batches_that_wait),
         SCENE_TEST(test_a_fetch_reads_in_slices),
         SCENE_TEST(test_a_fetch_notes_its_records_in_slices),
+        SCENE_TEST(test_partitions_close_while_a_fetch_notes_its_records),
         SCENE_TEST(test_times_are_searched_in_slices),
         SCENE_TEST(test_a_stop_or_a_crash_ends_the_reads_that_wait),
         SCENE_TEST(test_records_are_deleted_in_slices),

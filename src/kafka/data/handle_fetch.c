@@ -24,10 +24,11 @@ struct fetch {
     struct ox_timer deadline;
     struct ox_kafka_pace pace;
     struct ox_reservation reservation;
-    size_t pending;          // opens or reads
-    size_t reads;            // started or noted since its last turn at the gate
-    struct ox_link *visited; // in session->active: the last part of the finished waves
-    struct ox_link *wave;    // the last part of the running wave
+    size_t pending;                    // opens or reads
+    size_t reads;                      // started or noted since its last turn at the gate
+    struct ox_link *visited;           // in session->active: the last part of the finished waves
+    struct ox_link *wave;              // the last part of the running wave
+    const struct ox_map_node *unnoted; // in session->topics: the next for fetch_note_topics
     size_t bytes, bytes_max;
     size_t quota_bytes;       // what the client's quota allows
     size_t empty_bytes;       // of those, in partitions that return no record: they do not count towards min_bytes
@@ -467,6 +468,35 @@ static ox_step fetch_note_records(struct ox_seq *s)
     return OX_FINISH(s, OX_OK);
 }
 
+static ox_step fetch_note_topics(struct ox_seq *s)
+{
+    struct fetch *f = fetch_of(s);
+    for (; f->unnoted; f->unnoted = ox_map_next(f->unnoted), f->reads++) {
+        if (fetch_ends_turn(f))
+            return OX_WAIT(s, fetch_note_topics);
+        const struct fetch_topic *topic = CONTAINER_OF(f->unnoted, const struct fetch_topic, by_key);
+        OX_MAP_EACH_OF(&topic->parts, const struct fetch_part, by_index, part) {
+            if (part->target.error || !part_is_open(part))
+                continue;
+            ox_kafka_count_use(f->r, part->target.partition->topic, OX_USAGE_READ, 0);
+            break;
+        }
+    }
+    return OX_GOTO(s, fetch_note_records);
+}
+
+static ox_step fetch_note(struct ox_seq *s)
+{
+    struct fetch *f = fetch_of(s);
+    uint64_t now_ns = shard_turn_ns(f->r->server->shard);
+    f->visited = &f->session->active.head;
+    if (now_ns >= f->session->note_due_ns) {
+        f->session->note_due_ns = now_ns + NOTE_EVERY_NS;
+        f->unnoted = ox_map_first(&f->session->topics);
+    }
+    return OX_GOTO(s, fetch_note_topics);
+}
+
 static ox_step fetch_collect(struct ox_seq *s)
 {
     struct fetch *f = fetch_of(s);
@@ -483,10 +513,8 @@ static ox_step fetch_collect(struct ox_seq *s)
     if (ox_list_next(&f->session->active, f->wave))
         return fetch_ends_turn(f) ? OX_WAIT(s, fetch_read) : OX_GOTO(s, fetch_read);
     f->reads = 0;
-    if (f->urgent || has_enough || (f->bytes && f->bytes >= f->bytes_max)) {
-        f->visited = &f->session->active.head;
-        return OX_GOTO(s, fetch_note_records);
-    }
+    if (f->urgent || has_enough || (f->bytes && f->bytes >= f->bytes_max))
+        return OX_GOTO(s, fetch_note);
     fetch_drop_records(f);
     ox_reservation_release(&f->reservation);
     return OX_GOTO(s, fetch_wait);
@@ -518,6 +546,16 @@ static void fetch_admitted(struct ox_kafka_request *r)
     fetch_proceed(r);
 }
 
+// Listing many partitions has taken this turn.
+static ox_step fetch_begin(struct ox_seq *s)
+{
+    struct fetch *f = fetch_of(s);
+    if (f->session->active.count <= KAFKA_ITEMS_AT_ONCE)
+        return OX_GOTO(s, fetch_open);
+    ox_kafka_pace(f->r, &f->pace, fetch_reads_admitted);
+    return OX_WAIT(s, fetch_open);
+}
+
 // One batch can end the long polls of many consumers, so those with long responses take turns.
 static ox_step fetch_wait(struct ox_seq *s)
 {
@@ -547,22 +585,6 @@ static void fetch_count(const struct fetch *f)
         k->data->note_rack(k->shard, rack);
 }
 
-static void fetch_note_topics(struct fetch *f)
-{
-    uint64_t now_ns = shard_turn_ns(f->r->server->shard);
-    if (now_ns < f->session->note_due_ns)
-        return;
-    f->session->note_due_ns = now_ns + NOTE_EVERY_NS;
-    OX_MAP_EACH_OF(&f->session->topics, const struct fetch_topic, by_key, topic) {
-        OX_MAP_EACH_OF(&topic->parts, const struct fetch_part, by_index, part) {
-            if (part->target.error || !part_is_open(part))
-                continue;
-            ox_kafka_count_use(f->r, part->target.partition->topic, OX_USAGE_READ, 0);
-            break;
-        }
-    }
-}
-
 static void fetch_respond(struct fetch *f)
 {
     struct oxk_fetch_response *response = f->r->response;
@@ -570,7 +592,6 @@ static void fetch_respond(struct fetch *f)
     const struct fetch_topic *topic = NULL;
     response->session_id = f->session->id;
     fetch_count(f);
-    fetch_note_topics(f);
     bool may_be_stale = ox_owners_may_be_stale(&f->r->server->shard->owners);
     bool lists_all = f->session->lists_all;
     struct ox_list *parts = lists_all ? &f->session->listed : &f->session->active;
@@ -696,5 +717,5 @@ void kafka_handle_fetch(struct ox_kafka_request *r)
     if (!f->urgent)
         ox_timer_start(&f->deadline, (uint64_t)f->request->max_wait_ms * OX_MS);
     fetch_count_attempt(f);
-    ox_seq_start(&f->seq, r->loop, "kafka.fetch", fetch_open, fetch_done);
+    ox_seq_start(&f->seq, r->loop, "kafka.fetch", fetch_begin, fetch_done);
 }
