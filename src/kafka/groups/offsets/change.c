@@ -7,6 +7,7 @@
 #include "base/encoding/crc32c.h"
 #include "base/text.h"
 #include "kafka/groups/model/type.h"
+#include "kafka/groups/offsets/handlers.h"
 #include "kafka/server/audit.h"
 #include "kafka/server/tie.h"
 
@@ -42,10 +43,9 @@ uint32_t change_writer(const struct ox_kafka_request *r, const char *group_id)
 }
 
 // The offsets that a commit replaces, or NULL. Those of a deleted topic do not count.
-static struct offset_partition *commit_find_replaced(const struct group *g, const struct oxk_offsets_record *record,
+static struct offset_partition *commit_find_replaced(const struct offset_topic *topic, const struct oxk_offsets_record *record,
                                                      const struct oxk_offsets_record_commit *next)
 {
-    const struct offset_topic *topic = offset_topic_find(g, record->topic);
     struct offset_partition *p = offset_partition_find(topic, next->partition);
     const struct oxk_offsets_record_commit *old = offset_committed(p);
     if (!old || !ox_kafka_uuid_equal(topic->id, record->topic_id))
@@ -117,9 +117,11 @@ static void change_log_unrecorded(const struct offsets_change *change, struct of
 static bool change_needs_entry(const struct offsets_change *change, const struct group *g)
 {
     struct offset_partition *unrecorded = NULL;
+    const struct offset_topic *known = NULL;
     for (const struct oxk_offsets_record *r = change->records; r < change->records + change->n_records; r++) {
+        known = commit_find_topic(g, known, r->topic);
         for (size_t i = 0; i < r->n_commits; i++) {
-            struct offset_partition *p = commit_find_replaced(g, r, &r->commits[i]);
+            struct offset_partition *p = commit_find_replaced(known, r, &r->commits[i]);
             if (!p || !commit_is_reset(change, p, &r->commits[i]))
                 continue;
             if (change_has_budget(change, p))
@@ -136,9 +138,11 @@ static void change_count_resets(const struct offsets_change *change, const struc
 {
     uint64_t now_ns = ox_now_ns(g->table->loop), interval_ns = table_reset_interval_ns(g->table);
     uint32_t client = change_client(change);
+    const struct offset_topic *known = NULL;
     for (const struct oxk_offsets_record *r = change->records; r < change->records + change->n_records; r++) {
+        known = commit_find_topic(g, known, r->topic);
         for (size_t i = 0; i < r->n_commits; i++) {
-            struct offset_partition *p = commit_find_replaced(g, r, &r->commits[i]);
+            struct offset_partition *p = commit_find_replaced(known, r, &r->commits[i]);
             if (!p || !commit_is_reset(change, p, &r->commits[i]) || !change_has_budget(change, p))
                 continue;
             struct reset_budget *budget = budgets_find(&p->resets, client, now_ns);
@@ -159,11 +163,11 @@ static void saving_add_partition(struct saving *s, struct offset_partition *p, i
 static void saving_add_record(struct saving *s, const struct group *g, const struct oxk_offsets_record *r,
                               enum saved_change kind)
 {
+    const struct offset_topic *known = commit_find_topic(g, NULL, r->topic);
     for (size_t i = 0; i < r->n_commits; i++) {
         const struct oxk_offsets_record_commit *next = &r->commits[i];
-        struct offset_partition *p = kind == SAVED_RESET
-                                         ? commit_find_replaced(g, r, next)
-                                         : offset_partition_find(offset_topic_find(g, r->topic), next->partition);
+        struct offset_partition *p =
+            kind == SAVED_RESET ? commit_find_replaced(known, r, next) : offset_partition_find(known, next->partition);
         if (p)
             saving_add_partition(s, p, next->offset);
         else if (kind == SAVED_RESET)
@@ -233,9 +237,11 @@ static bool commit_needs_line(const struct offsets_change *change, struct offset
 static bool change_is_progress(const struct offsets_change *change, const struct group *g)
 {
     bool is_progress = true;
+    const struct offset_topic *known = NULL;
     for (const struct oxk_offsets_record *r = change->records; r < change->records + change->n_records; r++) {
+        known = commit_find_topic(g, known, r->topic);
         for (const struct oxk_offsets_record_commit *next = r->commits; next < r->commits + r->n_commits; next++) {
-            struct offset_partition *p = commit_find_replaced(g, r, next);
+            struct offset_partition *p = commit_find_replaced(known, r, next);
             is_progress &= p && !commit_needs_line(change, p, next);
         }
     }
@@ -253,13 +259,14 @@ static void change_audit(const struct offsets_change *change, const struct group
 {
     if (!change->values || (change_is_limited(change) && change_is_progress(change, g)))
         return;
+    const struct offset_topic *known = NULL;
     for (const struct oxk_offsets_record *r = change->records; r < change->records + change->n_records; r++) {
+        known = commit_find_topic(g, known, r->topic);
         for (const struct oxk_offsets_record_commit *next = r->commits; next < r->commits + r->n_commits; next++) {
             if (change->kind == SAVED_RESET)
-                change_audit_partition(change, r->topic, next->partition, commit_find_replaced(g, r, next), next->offset);
+                change_audit_partition(change, r->topic, next->partition, commit_find_replaced(known, r, next), next->offset);
             else
-                change_audit_partition(change, r->topic, next->partition,
-                                       offset_partition_find(offset_topic_find(g, r->topic), next->partition), -1);
+                change_audit_partition(change, r->topic, next->partition, offset_partition_find(known, next->partition), -1);
         }
     }
     if (g && change->kind == SAVED_DELETE_GROUP)

@@ -34,11 +34,20 @@ struct committing {
     uint32_t writer;       // of an OffsetCommit from a client that is no member; otherwise 0
     int16_t refusal;       // of the transactional id or the group
     int16_t topic_refusal; // of the current topic
+    bool has_pulsar_topics;
 
     struct group_call *call;
     struct ox_kafka_txn_check check;
     uint64_t markers; // of the producer, when the check began
 };
+
+const struct offset_topic *commit_find_topic(const struct group *g, const struct offset_topic *previous, const char *name)
+{
+    struct ox_map_node *next = previous ? ox_map_next(&previous->by_name) : NULL;
+    if (next && name && strcmp(OFFSET_TOPIC_OF(next)->name, name) == 0)
+        return OFFSET_TOPIC_OF(next);
+    return name ? offset_topic_find(g, name) : NULL;
+}
 
 bool commit_has_topic_ids(const struct ox_kafka_api *api, int16_t version)
 {
@@ -63,6 +72,7 @@ static const struct ox_kafka_topic *commit_add_topic(struct committing *job, con
     struct oxk_offsets_record *record = &job->all.records[job->all.n_records++];
     if (topic)
         *record = (struct oxk_offsets_record){group_id, ox_kafka_strdup(job->r, topic->name), .topic_id = topic->id};
+    job->has_pulsar_topics |= topic && !topic->native;
     return topic;
 }
 
@@ -155,11 +165,12 @@ static enum ox_kafka_error commit_run(struct group_call *c)
         if (error || c->task.parked)
             return error;
     }
-    for (size_t i = 0; job->generation < 0 && i < job->all.n_records; i++) // a member fetches its partitions anyway
+    bool tells_leaders = job->has_pulsar_topics && job->generation < 0; // a member fetches its partitions anyway
+    for (size_t i = 0; tells_leaders && i < job->all.n_records; i++)
         offsets_use_partitions(job->r->server, c->group, &job->all.records[i]);
     for (size_t i = 0; i < job->all.n_records; i++)
         offsets_store(c->table, &job->all.records[i]);
-    for (size_t i = 0; i < job->all.n_records; i++)
+    for (size_t i = 0; job->has_pulsar_topics && i < job->all.n_records; i++)
         cleanup_note_stored(c->table, &job->all.records[i]);
     if (is_plain)
         order_note(c, c->table);

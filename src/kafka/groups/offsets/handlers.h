@@ -17,6 +17,9 @@ struct offset_commits {
     size_t n_error_codes;
 };
 
+// offset_topic_find for a pass over a commit's topics. `previous` is the result for the one before, or NULL. A client
+// mostly repeats its order, which spares the search and its cache misses.
+const struct offset_topic *commit_find_topic(const struct group *g, const struct offset_topic *previous, const char *name);
 // True if an OffsetCommit or a TxnOffsetCommit of this version gives its topics by id.
 bool commit_has_topic_ids(const struct ox_kafka_api *api, int16_t version);
 // True if it has the errors of the consumer protocol, for which earlier versions have ILLEGAL_GENERATION.

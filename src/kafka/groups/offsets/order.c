@@ -18,9 +18,9 @@ static struct offset_sender order_sender(const struct group_call *c)
     return (struct offset_sender){.connected_ns = ox_kafka_connected_ns(c->r), .client = client};
 }
 
-static struct offset_partition *order_find(const struct group *g, const struct oxk_offsets_record *record, size_t at)
+static struct offset_partition *order_find(const struct offset_topic *topic, const struct oxk_offsets_record *record,
+                                           size_t at)
 {
-    const struct offset_topic *topic = offset_topic_find(g, record->topic);
     bool is_same = topic && ox_kafka_uuid_equal(topic->id, record->topic_id);
     return is_same ? offset_partition_find(topic, record->commits[at].partition) : NULL;
 }
@@ -39,9 +39,11 @@ static bool order_is_overtaken(const struct group_call *c, struct offset_partiti
 enum ox_kafka_error order_check(const struct group_call *c, const struct group *g)
 {
     const struct offset_commits *all = c->out;
+    const struct offset_topic *topic = NULL;
     for (const struct oxk_offsets_record *record = all->records; record < all->records + all->n_records; record++) {
+        topic = commit_find_topic(g, topic, record->topic);
         for (size_t i = 0; c->r->identity && i < record->n_commits; i++) {
-            if (!order_is_overtaken(c, order_find(g, record, i), record->commits[i].offset))
+            if (!order_is_overtaken(c, order_find(topic, record, i), record->commits[i].offset))
                 continue;
             ox_info(c->r->loop->log, "kafka.offsets.overtaken", "peer=%s topic=%s partition=%d offset=%lld", c->r->peer,
                     record->topic, record->commits[i].partition, (long long)record->commits[i].offset);
@@ -57,9 +59,11 @@ void order_note(const struct group_call *c, const struct group_table *table)
     const struct offset_commits *all = c->out;
     const struct group *g = group_find(table, c->group_id);
     struct offset_sender sender = order_sender(c);
+    const struct offset_topic *topic = NULL;
     for (const struct oxk_offsets_record *record = all->records; record < all->records + all->n_records; record++) {
+        topic = commit_find_topic(g, topic, record->topic);
         for (size_t i = 0; i < record->n_commits; i++) {
-            struct offset_partition *p = order_find(g, record, i);
+            struct offset_partition *p = order_find(topic, record, i);
             if (p && (p->sender.client != sender.client || p->sender.connected_ns < sender.connected_ns))
                 p->sender = sender;
         }
