@@ -11,6 +11,7 @@
 #include "broker/undo/undo.h"
 #include "client/http/call.h"
 #include "kafka/fixture.h"
+#include "kafka/mirror/state/registry.h"
 #include "mledger/rename.h"
 #include "transactions/transactions.h"
 
@@ -411,6 +412,51 @@ static void test_open_transactions_of_pulsar_are_listed_in_slices(void **state)
     assert_in_range(pulsar_transactions_peak(t, FEW, MANY), 1, 2 * few);
 }
 
+struct planning {
+    struct registry_update update;
+    size_t topics;
+};
+
+static enum ox_err planning_edit(struct registry_update *u, struct plan *plan)
+{
+    plan->cluster_id = ox_strdup("other");
+    ox_kv_add(&plan->config, OX_MIRROR_PAUSED, "true");
+    for (size_t i = 0; i < CONTAINER_OF(u, struct planning, update)->topics; i++) {
+        OX_CLEANUP(ox_free_ptr)
+        char *name = ox_asprintf("m%zu", i);
+        plan_add(plan, name)->partitions = 1;
+    }
+    return OX_OK;
+}
+
+static void scene_add_mirror(struct scene *t, const char *name, size_t topics)
+{
+    struct planning planning = {{.name = name, .creates = true, .edit = planning_edit}, topics};
+    rig_op(&t->w.rig, &planning.update.op);
+    registry_update(t->w.kafka.mirrors, &planning.update);
+    assert_int_equal(rig_wait(&t->w.rig, &planning.update.op), OX_OK);
+}
+
+static void test_mirrors_are_described_in_slices(void **state)
+{
+    struct scene *t = *state;
+    scene_add_mirror(t, "few", FEW);
+    scene_add_mirror(t, "empty", 0);
+    scene_add_mirror(t, "many", MANY);
+    size_t few = scene_get(t, "/admin/v2/mirrors/few");
+    assert_in_range(scene_get(t, "/admin/v2/mirrors/many"), 1, 2 * few);
+    assert_int_equal(scene_count(t, "topics"), MANY);
+    assert_in_range(scene_get(t, "/admin/v2/mirrors?details=true&match=m299"), 1, 2 * few);
+    size_t topics = 0, matches = 0;
+    OX_JSON_EACH(t->answer, mirror) {
+        assert_true(json_object_get(mirror, "name") && json_object_get(mirror, "lag"));
+        topics += json_array_size(json_object_get(mirror, "topics"));
+        OX_JSON_EACH(json_object_get(mirror, "topics"), topic)
+            matches += ox_json_true(topic, "matches");
+    }
+    assert_true(json_array_size(t->answer) == 3 && topics == FEW + MANY && matches == 2);
+}
+
 #define SCENE_TEST(test) cmocka_unit_test_setup_teardown(test, scene_setup, scene_teardown)
 
 int main(void)
@@ -425,6 +471,7 @@ int main(void)
         SCENE_TEST(test_the_undo_list_of_one_topic_reads_no_other_entries),
         SCENE_TEST(test_an_entry_is_found_after_a_restore_has_renamed_its_topic),
         SCENE_TEST(test_open_transactions_are_listed_in_slices),
+        SCENE_TEST(test_mirrors_are_described_in_slices),
         SCENE_TEST(test_a_namespace_clears_and_unsubscribes_its_topics_side_by_side),
         SCENE_TEST(test_open_transactions_of_pulsar_are_listed_in_slices),
     };

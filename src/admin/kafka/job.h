@@ -25,6 +25,9 @@ struct mirror_job {
     struct ox_mirror_promote promote;
     struct ox_mirror_clients clients;
     struct ox_mirror_describe describe; // of one mirror if the job has a name
+    struct {
+        size_t mirror, topic; // the next ones of `describe` to be written into the answer
+    } written;
     struct source_offsets source, starts;
     struct ox_mirror_verification *verifications;
     size_t n_verifications, verifications_cap, at;

@@ -14,31 +14,84 @@
 
 // ---- describing
 
-// Tells which topics some patterns match, so that a client can show what a change of the filters will do.
-static bool description_mark_matches(json_t *mirrors, const char *list)
+#define ROWS_AT_ONCE 200 // topics and partitions in one slice of an answer
+
+// Writes the members of a mirror up to the first of its topics, or else those after the last.
+static void description_add_frame(struct mirror_job *job, bool opens)
 {
+    struct ox_mirror_view bare = job->describe.mirrors[job->written.mirror];
+    bare.n_topics = 0;
+    json_auto_t *members = ox_mirror_view_encode(&bare, job->describe.brief);
+    bool is_first = true, is_after = false;
+    admin_adds(job->r, !opens ? "]" : job->written.mirror ? ",{" : "{");
+    OX_JSON_MEMBERS(members, name, value) {
+        if (strcmp(name, "topics") == 0)
+            is_after = true;
+        else if (is_after != opens)
+            admin_add_member(job->r, is_first, name, value);
+        is_first = false;
+    }
+    admin_adds(job->r, opens ? ",\"topics\":[" : "}");
+}
+
+// `patterns` may be NULL. They tell which topics match, so that a client can show what a change of the filters will do.
+static void description_add_topic(struct mirror_job *job, const struct ox_mirror_topic_view *topic, struct ox_patterns *patterns)
+{
+    json_auto_t *out = ox_mirror_topic_view_encode(topic);
+    if (patterns)
+        json_object_set_new(out, "matches", json_boolean(ox_patterns_test(patterns, topic->name).is_yes));
+    admin_adds(job->r, job->written.topic++ ? "," : "");
+    admin_add_json(job->r, out);
+}
+
+// True once all mirrors have been written.
+static bool description_add_slice(struct mirror_job *job, struct ox_patterns *patterns)
+{
+    for (size_t rows = 0; job->written.mirror < job->describe.n_mirrors;) {
+        const struct ox_mirror_view *mirror = &job->describe.mirrors[job->written.mirror];
+        if (rows++ >= ROWS_AT_ONCE)
+            return false;
+        if (job->written.topic == 0)
+            description_add_frame(job, true);
+        if (job->written.topic < mirror->n_topics) {
+            const struct ox_mirror_topic_view *topic = &mirror->topics[job->written.topic];
+            rows += topic->partitions ? (size_t)topic->n_partitions : 0;
+            description_add_topic(job, topic, patterns);
+        }
+        if (job->written.topic == mirror->n_topics) {
+            description_add_frame(job, false);
+            job->written.mirror++;
+            job->written.topic = 0;
+        }
+    }
+    return true;
+}
+
+// The description is a copy, so the mirrors may change between two slices.
+static ox_step describe_write(struct ox_seq *s)
+{
+    struct mirror_job *job = mirror_job_of(s);
+    const char *list = admin_query(job->r, "match");
     OX_CLEANUP(ox_patterns_fini)
-    struct ox_patterns patterns;
-    bool valid = ox_patterns_init(&patterns, list);
-    OX_JSON_EACH(mirrors, mirror)
-        OX_JSON_EACH(json_object_get(mirror, "topics"), topic)
-            json_object_set_new((json_t *)topic, "matches",
-                                json_boolean(ox_patterns_test(&patterns, ox_json_text(topic, "name")).is_yes));
-    return valid && !ox_patterns_gave_up(&patterns);
+    struct ox_patterns patterns = {};
+    bool is_valid = !list || ox_patterns_init(&patterns, list);
+    bool is_whole = is_valid && description_add_slice(job, list ? &patterns : NULL);
+    if (!is_valid || ox_patterns_gave_up(&patterns))
+        return mirror_job_fail(
+            job, OX_E_INVALID,
+            "match must be a list of regular expressions that do not take too many steps, separated by commas");
+    if (!is_whole)
+        return OX_SLEEP(s, 0, describe_write);
+    admin_adds(job->r, job->name ? "" : "]");
+    admin_added(job->r, HTTP_OK, "application/json");
+    return OX_FINISH(s, OX_OK);
 }
 
 static ox_step describe_answer(struct ox_seq *s)
 {
     struct mirror_job *job = mirror_job_of(s);
-    json_auto_t *all = json_array();
-    for (size_t i = 0; i < job->describe.n_mirrors; i++)
-        json_array_append_new(all, ox_mirror_view_encode(&job->describe.mirrors[i], job->describe.brief));
-    const char *patterns = admin_query(job->r, "match");
-    if (patterns && !description_mark_matches(all, patterns))
-        return mirror_job_fail(
-            job, OX_E_INVALID,
-            "match must be a list of regular expressions that do not take too many steps, separated by commas");
-    return mirror_job_answer(job, json_incref(job->name ? json_array_get(all, 0) : all));
+    admin_adds(job->r, job->name ? "" : "[");
+    return describe_write(s);
 }
 
 static ox_step describe_start(struct ox_seq *s)

@@ -81,7 +81,7 @@ json_t *ox_mirror_left_behind_encode(const struct ox_mirror_topic_view *t)
         records, t->promoted ? "promotion" : "failover, or had not been copied");
 }
 
-static json_t *topic_encode(const struct ox_mirror_topic_view *t)
+json_t *ox_mirror_topic_view_encode(const struct ox_mirror_topic_view *t)
 {
     json_t *partitions = t->partitions ? json_array() : NULL;
     for (int32_t i = 0; t->partitions && i < t->n_partitions; i++)
@@ -112,7 +112,7 @@ json_t *ox_mirror_view_encode(const struct ox_mirror_view *mirror, bool brief)
     for (size_t i = 0; i < mirror->config.count; i++)
         json_object_set_new(config, mirror->config.pairs[i].key, json_string(mirror->config.pairs[i].value));
     for (size_t i = 0; i < mirror->n_topics; i++)
-        json_array_append_new(topics, topic_encode(&mirror->topics[i]));
+        json_array_append_new(topics, ox_mirror_topic_view_encode(&mirror->topics[i]));
     json_t *out = json_pack("{s:s, s:s, s:s, s:o, s:i, s:o, s:s?}", "name", mirror->name, "bootstrapServers",
                             mirror->bootstrap, "sourceClusterId", mirror->source_cluster_id, "config", config,
                             "topicCount", mirror->active_topics, "topics", topics, "warning", mirror->warning);

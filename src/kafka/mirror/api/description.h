@@ -18,6 +18,8 @@
 //
 // Ranges exclude their end. lastMirroredOffset is the end of the copy at failover.
 json_t *ox_mirror_view_encode(const struct ox_mirror_view *mirror, bool brief);
+// One element of its "topics". The caller releases the result.
+json_t *ox_mirror_topic_view_encode(const struct ox_mirror_topic_view *topic);
 // The warning about records that a STOPPED topic is known to lack, as a new string, or NULL. The description must not be
 // brief.
 json_t *ox_mirror_left_behind_encode(const struct ox_mirror_topic_view *topic);
