@@ -42,6 +42,10 @@ static ox_step assessment_judge(struct ox_seq *s)
 {
     struct assessment *a = assessment_of(s);
     struct source_facts *facts = &a->report->source;
+    if (!a->all->running || a->is_abandoned)
+        return assessment_end(a);
+    if (!assessment_check_topics(a))
+        return OX_SLEEP(s, 0, assessment_judge);
     facts->cluster_id = ox_strdup(a->listing.listing->cluster_id);
     facts->product = product_guess(a);
     facts->release = product_release(a->versions.call.response);
@@ -50,13 +54,19 @@ static ox_step assessment_judge(struct ox_seq *s)
     return assessment_end(a);
 }
 
+static ox_step assessment_check(struct ox_seq *s)
+{
+    assessment_begin_checks(assessment_of(s));
+    return assessment_judge(s);
+}
+
 static ox_step assessment_count(struct ox_seq *s)
 {
     struct assessment *a = assessment_of(s);
     a->stage = ASSESS_SIZES;
     ox_seq_bind(s, &a->op, "mirror.assess.inventory");
     inventory_start(a, &a->op);
-    return OX_WAIT(s, assessment_judge);
+    return OX_WAIT(s, assessment_check);
 }
 
 static ox_step assessment_read_cluster(struct ox_seq *s)

@@ -59,6 +59,7 @@ struct assessment {
     struct rights rights; // by the ACLs here, and by those that would be copied
     struct limits_check limits, forwarding_limits;
     struct ox_peer_call brokers;
+    struct ox_map_node *unchecked; // the next topic in `ends` for assessment_check_topics
 
     // From the inventory.
     int32_t cluster_operations; // a bit for each that the mirror's user has at the source; not positive if unknown
@@ -117,8 +118,14 @@ const char *product_guess(const struct assessment *a);
 // Likewise for the latest release of Kafka whose APIs it is known to have.
 const char *product_release(const struct oxk_api_versions_response *versions);
 
+// obstacles.c
+// Begins the checks of the topics' configs, once everything has been read.
+void assessment_begin_checks(struct assessment *a);
+// Continues them for a slice of the topics. True once none is left.
+bool assessment_check_topics(struct assessment *a);
+
 // obstacles.c and differences.c
-// Add the findings to the report, once everything has been read.
+// Add the other findings to the report, after those checks.
 void assessment_find_obstacles(struct assessment *a);
 void assessment_find_differences(struct assessment *a);
 

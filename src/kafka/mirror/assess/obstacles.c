@@ -13,6 +13,7 @@
 #define PASSING_KINDS "state, notMirrored, forwarded, activeAtSource, deliveringAtSource"
 #define REWORDED_KINDS "acls, quotas, noCopy" // differences.c reports these in its own words
 #define FETCH_VERSION_MIN 10
+#define TOPICS_AT_ONCE 100
 #define GROUP_READ_TEXT "the mirror's user needs the permission Read on the group at the source"
 
 // Does nothing if `text` is NULL. A kind of problem that the operator has accepted is reported as a difference.
@@ -85,17 +86,14 @@ static void notes_take(struct ox_map *notes, const char *name, char *give_text)
 }
 
 // Stores the warnings about topic configs in the status, as a running mirror's coordinator would.
-static void status_note_configs(struct assessment *a)
+static void status_note_configs(struct assessment *a, const struct source_topic *t)
 {
     struct ox_mirror_status *status = &a->mirror.status;
     const struct ox_patterns *excluded = &a->mirror.plan.filters.configs_exclude;
-    status->asked_source = true;
-    ASSESSED_EACH(a, t) {
-        notes_take(&status->topic_unknowns, t->name, configs_explain_unknown(t, excluded));
-        notes_take(&status->topic_omissions, t->name, configs_explain_omitted(&a->ends.metadata, t, excluded));
-        notes_take(&status->topic_warnings, t->name, configs_explain_size(a->all, t));
-        notes_take(&status->topic_losses, t->name, configs_explain_loss(a->all, t, excluded));
-    }
+    notes_take(&status->topic_unknowns, t->name, configs_explain_unknown(t, excluded));
+    notes_take(&status->topic_omissions, t->name, configs_explain_omitted(&a->ends.metadata, t, excluded));
+    notes_take(&status->topic_warnings, t->name, configs_explain_size(a->all, t));
+    notes_take(&status->topic_losses, t->name, configs_explain_loss(a->all, t, excluded));
 }
 
 static bool status_hides(const struct ox_mirror_status *status, const char *sentence)
@@ -123,7 +121,7 @@ static void report_add_finding(struct assessment *a, const struct finding *f)
 
 static void promotion_check(struct assessment *a)
 {
-    status_note_configs(a);
+    a->mirror.status.asked_source = true;
     struct oxk_mirror_record no_rows = {.rows = &(struct oxk_mirror_record_row){0}};
     const struct mirror_request rows = {.reply = &no_rows, .status = a->mirror.status};
     OX_CLEANUP(readiness_fini)
@@ -172,15 +170,30 @@ static void topic_check_write_back(struct assessment *a, const struct source_top
         findings_add(&a->report->unknowns[STEP_WRITE_BACK], "topic", t->name, "the source does not tell the topic's configs");
 }
 
-static void write_back_check(struct assessment *a)
+static void write_back_check_groups(struct assessment *a)
 {
-    markers_check(a);
-    ASSESSED_EACH(a, t)
-        topic_check_write_back(a, t);
     OX_MAP_EACH_OF(&a->mirror.status.groups.denied_shares, const struct note, node, group)
         obstacle_add(a, STEP_WRITE_BACK, "group", group->name, GROUP_READ_TEXT);
     OX_MAP_EACH_OF(&a->denied_groups, const struct note, node, group)
         obstacle_add(a, STEP_WRITE_BACK, "group", group->name, GROUP_READ_TEXT);
+}
+
+void assessment_begin_checks(struct assessment *a)
+{
+    markers_check(a);
+    a->unchecked = ox_map_first(&a->ends.metadata.topics);
+}
+
+bool assessment_check_topics(struct assessment *a)
+{
+    for (int count = 0; a->unchecked && count < TOPICS_AT_ONCE; count++, a->unchecked = ox_map_next(a->unchecked)) {
+        const struct source_topic *t = CONTAINER_OF(a->unchecked, struct source_topic, node);
+        if (t->error || !notes_last(&a->topics, t->name))
+            continue;
+        status_note_configs(a, t);
+        topic_check_write_back(a, t);
+    }
+    return !a->unchecked;
 }
 
 void assessment_find_obstacles(struct assessment *a)
@@ -188,5 +201,5 @@ void assessment_find_obstacles(struct assessment *a)
     copying_check(a);
     forwarding_check(a);
     promotion_check(a);
-    write_back_check(a);
+    write_back_check_groups(a);
 }

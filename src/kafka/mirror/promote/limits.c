@@ -176,13 +176,15 @@ json_t *limits_report(const struct ox_mirrors *m, const json_t *groups)
 
 // ---- the comparison
 
+#define DESCRIBED_AT_ONCE 200u // resources: a response is decoded in one piece
+
 struct comparison {
     struct ox_seq seq;
     struct ox_mirrors *all;
     struct limits_check *check;
     struct ox_source *source;
     struct ox_source_call metadata, call;
-    struct oxk_describe_configs_request request;
+    struct oxk_describe_configs_request request, part; // what is still to be asked for, and the last call's share
     struct ox_arena arena;
     size_t asked;       // of the source's brokers
     char node[16];      // the last of them
@@ -377,6 +379,7 @@ static void comparison_want(struct comparison *c, int8_t type, const char *name)
         (struct oxk_describe_configs_request_resource){type, .resource_name = name};
 }
 
+// Asks for the next resources of the request.
 static ox_step comparison_describe(struct comparison *c, int32_t node, ox_step_fn next)
 {
     ox_kafka_call_fini(&c->call.call);
@@ -384,8 +387,12 @@ static ox_step comparison_describe(struct comparison *c, int32_t node, ox_step_f
         (struct ox_source_call){.key = OX_KAFKA_API_DESCRIBE_CONFIGS, .version_min = 1, .version_max = 4, .node = node};
     if (c->request.n_resources == 0)
         return OX_GOTO(&c->seq, next);
+    c->part = c->request;
+    c->part.n_resources = OX_MIN(c->request.n_resources, DESCRIBED_AT_ONCE);
+    c->request.resources += c->part.n_resources;
+    c->request.n_resources -= c->part.n_resources;
     ox_seq_bind(&c->seq, &c->call.op, "mirror.limits.configs");
-    ox_source_call(c->source, &c->call, &c->request);
+    ox_source_call(c->source, &c->call, &c->part);
     return OX_WAIT(&c->seq, next);
 }
 
@@ -411,6 +418,8 @@ static ox_step comparison_read_ids(struct ox_seq *s)
     if (s->err)
         return comparison_fail(c, s->err, c->call.why);
     comparison_take(c);
+    if (c->request.n_resources)
+        return comparison_describe(c, OX_SOURCE_ANY, comparison_read_ids);
     if (!c->check->plan || c->needs[LIMIT_TRANSACTION].told)
         return OX_GOTO(s, comparison_ask_here);
     c->unread = c->unread ? c->unread : "it hides some";
@@ -425,6 +434,8 @@ static ox_step comparison_ask_groups(struct ox_seq *s)
     if (s->err)
         return comparison_fail(c, s->err, c->call.why);
     comparison_take(c);
+    if (c->request.n_resources)
+        return comparison_describe(c, OX_SOURCE_ANY, comparison_ask_groups);
     c->request = (struct oxk_describe_configs_request){0};
     if (c->check->plan)
         OX_MAP_EACH_OF(&c->check->plan->homes.groups, const struct relayed, node, group)

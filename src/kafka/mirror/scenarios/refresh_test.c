@@ -1,4 +1,5 @@
 // refresh_test.c - what the coordinator's periodic rounds cost when a mirror has many topics.
+#include "kafka/mirror/assess/assess.h"
 #include "kafka/mirror/scenarios/pair_test.h"
 #include "kafka/topics/catalog.h"
 
@@ -98,6 +99,11 @@ static void test_many_topics_are_described_in_parts(void **state)
     override(a, &counting);
     configure(b, "client.id", "own"); // which needs two requests for each part
     add_topics(a, b, 0, 210);
+    struct ox_mirror_assess assess = {.mirror = "m", .config = &(struct ox_kv){}};
+    rig_op(&b->rig, &assess.op);
+    ox_mirror_assess(b->kafka.mirrors, &assess); // it also compares the limits, as a promotion does
+    assert_err(rig_wait(&b->rig, &assess.op), OK);
+    assessment_report_fini(&assess.report);
     assert_int_equal(most_described, 200);
     for (int i = 0; i < 210; i++) {
         OX_CLEANUP(ox_free_ptr)
