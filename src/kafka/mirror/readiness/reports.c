@@ -1,6 +1,8 @@
 // reports.c - asks for a few partitions at a time, so that a distant source does not cost a round trip for each.
 #include "kafka/mirror/readiness/reports.h"
 
+#define LANE_ROWS_AT_ONCE 4 // a leader on this broker answers without any I/O
+
 struct polling {
     struct ox_seq seq;
     struct ox_mirrors *all;
@@ -12,6 +14,7 @@ struct polling {
         struct ox_seq seq;
         struct ox_op op;
         struct polling *polling;
+        unsigned asked; // since its last pause
         struct oxk_mirror_record_row *row;
         struct mirror_request request;
         struct ox_mirror_verify verify;
@@ -58,6 +61,10 @@ static ox_step lane_ask(struct ox_seq *s)
     struct lane *l = CONTAINER_OF(s, struct lane, seq);
     struct polling *p = l->polling;
     const struct reports *r = p->reports;
+    if (l->asked++ == LANE_ROWS_AT_ONCE) {
+        l->asked = 0;
+        return OX_SLEEP(s, 0, lane_ask);
+    }
     const struct mirror *mirror = registry_find(p->all, r->mirror);
     while (p->next < r->listed.reply->n_rows) {
         l->row = &r->listed.reply->rows[p->next++];

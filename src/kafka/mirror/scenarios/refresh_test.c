@@ -1,5 +1,6 @@
-// refresh_test.c - what the coordinator's periodic rounds cost when a mirror has many topics.
+// refresh_test.c - what rounds and checks cost when a mirror has many topics.
 #include "kafka/mirror/assess/assess.h"
+#include "kafka/mirror/readiness/reports.h"
 #include "kafka/mirror/scenarios/pair_test.h"
 #include "kafka/topics/catalog.h"
 
@@ -112,12 +113,53 @@ static void test_many_topics_are_described_in_parts(void **state)
     }
 }
 
+static size_t json_allocations;
+
+static void *json_allocate(size_t size)
+{
+    json_allocations++;
+    return ox_malloc_raw(size);
+}
+
+// The most JSON values of one turn of the loop. Each request to a leader makes a few.
+static size_t count_reports_peak(struct kafka_world *w, size_t rows)
+{
+    struct reports reports = {.mirror = "m"};
+    size_t peak = 0;
+    rig_op(&w->rig, &reports.op);
+    reports_start(w->kafka.mirrors, &reports);
+    while (ox_op_pending(&reports.op)) {
+        json_allocations = 0;
+        assert_true(ox_sim_step(w->rig.sim));
+        peak = OX_MAX(peak, json_allocations);
+    }
+    assert_int_equal(reports.listed.reply->n_rows, rows);
+    for (size_t i = 0; i < rows; i++)
+        assert_false(reports.listed.reply->rows[i].fenced);
+    reports_fini(&reports);
+    return peak;
+}
+
+static void test_leaders_on_this_broker_are_asked_in_slices(void **state)
+{
+    PAIR;
+    configure(b, OX_MIRROR_TOPICS_INCLUDE, ".*");
+    kafka_create_topic(a, "few", 70, NULL);
+    pass(b, 2 * REFRESH_MS);
+    size_t few = count_reports_peak(b, 70);
+    kafka_create_topic(a, "more", 210, NULL);
+    pass(b, 2 * REFRESH_MS);
+    assert_in_range(count_reports_peak(b, 280), 1, 2 * few);
+}
+
 int main(void)
 {
+    json_set_alloc_funcs(json_allocate, ox_free);
     const struct CMUnitTest tests[] = {
         PAIR_TEST(test_an_idle_round_reads_no_topic),
         PAIR_TEST(test_the_next_round_follows_a_change_on_either_side),
         PAIR_TEST(test_many_topics_are_described_in_parts),
+        PAIR_TEST(test_leaders_on_this_broker_are_asked_in_slices),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
