@@ -2,41 +2,31 @@
 #include "broker/keys/selector.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/assert.h"
 #include "base/mem.h"
-#include "base/random.h"
 #include "base/sets/search.h"
 #include "broker/format/key_hash.h"
-#include "broker/subscription/consumer.h"
+#include "broker/keys/ring.h"
 
-// A point of the ring: its consumer has the places from the point before up to it. A sticky range: `from` .. `to`.
+// A sticky range.
 struct slice {
-    uint32_t from, to; // the ring uses `to`
+    uint32_t from, to;
     struct ox_consumer *consumer;
-};
-
-// A consumer of the ring, and its number among those of its name.
-struct member {
-    const struct ox_consumer *consumer;
-    uint32_t number;
 };
 
 struct ox_selector {
     enum ox_key_shared_mode mode;
-    uint32_t points;
+    struct ox_ring ring;
     struct slice *slices; // sorted by `to`
     size_t count;
-    struct member *members; // of the ring
-    size_t members_count, members_cap;
 };
 
 struct ox_selector *ox_selector_new(enum ox_key_shared_mode mode, uint32_t points)
 {
     struct ox_selector *s = ox_malloc(sizeof *s);
     s->mode = mode;
-    s->points = OX_MAX(points, 1u);
+    s->ring.points_each = OX_MAX(points, 1u);
     return s;
 }
 
@@ -45,7 +35,7 @@ void ox_selector_free(struct ox_selector *s)
     if (!s)
         return;
     ox_free(s->slices);
-    ox_free(s->members);
+    ox_ring_fini(&s->ring);
     ox_free(s);
 }
 
@@ -73,51 +63,22 @@ static size_t slice_at(const struct ox_selector *s, uint32_t at)
 
 // ---- auto split
 
-static bool ring_has(const struct ox_selector *s, const char *name, uint32_t number)
-{
-    for (size_t i = 0; i < s->members_count; i++)
-        if (s->members[i].number == number && strcmp(s->members[i].consumer->name, name) == 0)
-            return true;
-    return false;
-}
+#define HASH_SHIFT 16 // hashes are spread over the ring's 32 bits
 
-// Where the points go: told by the name, and by the number that is free among those of this name.
-static uint64_t ring_join(struct ox_selector *s, const struct ox_consumer *c)
+static void ring_ranges(const struct ox_ring *ring,
+                        void (*range)(void *ctx, const struct ox_consumer *c, uint32_t from, uint32_t to), void *ctx)
 {
-    uint32_t number = 0;
-    size_t len = strlen(c->name);
-    while (ring_has(s, c->name, number))
-        number++;
-    *OX_APPEND(s->members, s->members_count, s->members_cap) = (struct member){c, number};
-    return ((uint64_t)ox_murmur3(c->name, len, 1) << 32 | ox_murmur3(c->name, len, 0)) + number;
-}
-
-static void ring_add(struct ox_selector *s, struct ox_consumer *c)
-{
-    struct ox_random random;
-    OX_CLEANUP(ox_free_ptr)
-    struct slice *points = ox_calloc(s->points, sizeof *points);
-    ox_random_seed(&random, ring_join(s, c));
-    for (uint32_t i = 0; i < s->points; i++)
-        points[i] = (struct slice){.to = (uint32_t)ox_random_next(&random), .consumer = c};
-    qsort(points, s->points, sizeof *points, slice_cmp);
-    slices_merge(s, points, s->points);
-}
-
-static void ring_leave(struct ox_selector *s, const struct ox_consumer *c)
-{
-    size_t i = 0;
-    while (i < s->members_count && s->members[i].consumer != c)
-        i++;
-    if (i < s->members_count)
-        s->members[i] = s->members[--s->members_count];
-}
-
-// Hashes are spread over the ring's 32 bits.
-static struct ox_consumer *ring_find(const struct ox_selector *s, uint32_t hash)
-{
-    size_t i = slice_at(s, hash << 16);
-    return s->slices[i == s->count ? 0 : i].consumer;
+    uint32_t from = 0;
+    for (size_t a = 0; a < ring->arc_count; a++)
+        for (size_t i = 0; i < ring->arcs[a].count; i++) {
+            const struct ox_ring_point *point = &ring->arcs[a].points[i];
+            uint32_t to = point->place >> HASH_SHIFT;
+            if (from <= to)
+                range(ctx, point->consumer, from, to);
+            from = to + 1;
+        }
+    if (from > 0 && from < OX_KEY_HASHES) // the ring closes
+        range(ctx, ox_ring_find(ring, 0), from, OX_KEY_HASHES - 1);
 }
 
 // ---- sticky ranges
@@ -187,7 +148,7 @@ static struct ox_consumer *ranges_find(const struct ox_selector *s, uint32_t has
 void ox_selector_add(struct ox_selector *s, struct ox_consumer *c, const struct ox_key_shared *want)
 {
     if (s->mode == OX_KEY_AUTO_SPLIT)
-        ring_add(s, c);
+        ox_ring_add(&s->ring, c);
     else
         ranges_add(s, c, want);
 }
@@ -199,37 +160,20 @@ void ox_selector_remove(struct ox_selector *s, const struct ox_consumer *c)
         if (s->slices[i].consumer != c)
             s->slices[kept++] = s->slices[i];
     s->count = kept;
-    ring_leave(s, c);
+    ox_ring_remove(&s->ring, c);
 }
 
 struct ox_consumer *ox_selector_find(const struct ox_selector *s, uint32_t hash)
 {
-    if (s->count == 0)
-        return NULL;
-    return s->mode == OX_KEY_AUTO_SPLIT ? ring_find(s, hash) : ranges_find(s, hash);
-}
-
-// The hashes of a slice of the ring: those behind the one before it.
-static struct slice ring_slice(const struct ox_selector *s, size_t i)
-{
-    struct slice slice = s->slices[i];
-    slice.from = i ? (s->slices[i - 1].to >> 16) + 1 : 0;
-    slice.to >>= 16;
-    return slice;
+    return s->mode == OX_KEY_AUTO_SPLIT ? ox_ring_find(&s->ring, hash << HASH_SHIFT) : ranges_find(s, hash);
 }
 
 void ox_selector_ranges(const struct ox_selector *s,
                         void (*range)(void *ctx, const struct ox_consumer *c, uint32_t from, uint32_t to), void *ctx)
 {
-    bool ring = s->mode == OX_KEY_AUTO_SPLIT;
-    for (size_t i = 0; i < s->count; i++) {
-        struct slice slice = ring ? ring_slice(s, i) : s->slices[i];
-        if (slice.from <= slice.to)
-            range(ctx, slice.consumer, slice.from, slice.to);
-    }
-    uint32_t behind = ring && s->count ? (s->slices[s->count - 1].to >> 16) + 1 : OX_KEY_HASHES;
-    if (behind < OX_KEY_HASHES) // the ring closes
-        range(ctx, s->slices[0].consumer, behind, OX_KEY_HASHES - 1);
+    ring_ranges(&s->ring, range, ctx);
+    for (size_t i = 0; i < s->count; i++)
+        range(ctx, s->slices[i].consumer, s->slices[i].from, s->slices[i].to);
 }
 
 enum ox_key_shared_mode ox_selector_mode(const struct ox_selector *s)

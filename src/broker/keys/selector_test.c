@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "base/random.h"
 #include "broker/keys/draining.h"
+#include "broker/keys/ring.h"
 #include "broker/keys/selector.h"
 #include "broker/format/key_hash.h"
 #include "broker/subscription/consumer.h"
@@ -123,6 +124,64 @@ static void test_selector_namesakes_share(void **state)
     for (size_t i = 0; i < 2; i++)
         assert_in_range(share(owner, &c[i]), OX_KEY_HASHES / 4, OX_KEY_HASHES * 3 / 4);
     ox_selector_free(s);
+}
+
+static void digest_range(void *ctx, const struct ox_consumer *c, uint32_t from, uint32_t to)
+{
+    uint64_t *digest = ctx;
+    *digest = ((*digest * 31 + c->id) * 31 + from) * 31 + to;
+}
+
+// The digest pins the assignment, so that an upgrade moves no key. Some consumers are namesakes.
+static void test_selector_keeps_its_assignment(void **state)
+{
+    (void)state;
+    enum { CROWD = 1500, NAMES = 700, TURNS = 3000 };
+    struct ox_consumer *c = consumers_new(CROWD);
+    struct ox_selector *s = ox_selector_new(OX_KEY_AUTO_SPLIT, POINTS);
+    bool joined[CROWD] = {};
+    uint64_t digest = 0;
+    struct ox_random random;
+    ox_random_seed(&random, 1);
+    for (size_t i = 0; i < CROWD; i++) {
+        c[i].id = i;
+        ox_free(c[i].name);
+        c[i].name = ox_asprintf("consumer-%zu", i % NAMES);
+    }
+    for (size_t turn = 0; turn < TURNS + CROWD - 1; turn++) {
+        size_t i = turn < TURNS ? ox_random_below(&random, CROWD) : turn - TURNS;
+        joined[i] = !joined[i] && turn < TURNS;
+        if (joined[i])
+            ox_selector_add(s, &c[i], &any);
+        else
+            ox_selector_remove(s, &c[i]);
+        if (turn % 200 != 0)
+            continue;
+        ox_selector_ranges(s, digest_range, &digest);
+        for (uint32_t h = 0; h < OX_KEY_HASHES; h++)
+            digest_range(&digest, ox_selector_find(s, h), h, h);
+    }
+    assert_int_equal(digest, 0x6d828b6d354a5d9b);
+    ox_selector_free(s);
+    consumers_free(c, CROWD);
+}
+
+// A join or a leave walks one arc for each point, and a search walks over empty arcs.
+static void test_ring_keeps_its_arcs_short_and_filled(void **state)
+{
+    (void)state;
+    struct ox_consumer *c = consumers_new(1000);
+    struct ox_ring ring = {.points_each = POINTS};
+    for (size_t i = 0; i < 1000; i++) {
+        ox_ring_add(&ring, &c[i]);
+        for (size_t a = 0; (i == 99 || i == 999) && a < ring.arc_count; a++)
+            assert_in_range(ring.arcs[a].count, 0, 64);
+    }
+    for (size_t i = 1; i < 1000; i++)
+        ox_ring_remove(&ring, &c[i]);
+    assert_in_range(ring.arc_count, 1, POINTS / 4);
+    ox_ring_fini(&ring);
+    consumers_free(c, 1000);
 }
 
 // ---- sticky ranges
@@ -297,6 +356,8 @@ int main(void)
         cmocka_unit_test(test_selector_join_and_leave_move_only_what_they_must),
         cmocka_unit_test(test_selector_does_not_depend_on_who_came_first),
         cmocka_unit_test(test_selector_namesakes_share),
+        cmocka_unit_test(test_selector_keeps_its_assignment),
+        cmocka_unit_test(test_ring_keeps_its_arcs_short_and_filled),
         cmocka_unit_test(test_selector_sticky_ranges_are_inclusive),
         cmocka_unit_test(test_selector_sticky_overlap_names_the_holder),
         cmocka_unit_test(test_selector_sticky_refuses_bad_ranges),
