@@ -7,6 +7,7 @@ import uuid
 
 from group_requests import set_configs
 
+from . import meter
 from .kafka_topics import WAIT
 from .scene import Limit, Scene
 from .session import Session, until
@@ -258,6 +259,13 @@ def compact(session: Session) -> None:
         return bool(data) and b"%080d" % (2 * session.n - 2) not in data
 
     until(is_compacted, "the compaction")
+
+
+@keys.case("further compactions and the store's packing", flags="each once oxbow")
+def await_rest(session: Session) -> None:
+    """Both pause between their steps, so the brokers must be idle for two of the compaction monitor's intervals."""
+    pids = [broker.process.pid for broker in session.brokers]
+    meter.settle(pids, lambda: sum(map(meter.cpu_seconds, pids)), 2)
 
 
 @keys.case("Fetch of a compacted topic", "Fetch", "each", peer_share=1)
