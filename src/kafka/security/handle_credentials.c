@@ -81,6 +81,35 @@ static void describe_user(struct ox_kafka_request *r, const char *user, bool rep
                         user);
 }
 
+static int credential_compare(const void *left, const void *right)
+{
+    const struct oxk_access_record_credential *a = left, *b = right;
+    int order = strcmp(a->user, b->user);
+    return order ? order : a->mechanism - b->mechanism;
+}
+
+// A search for each user would walk its whole node.
+static void describe_all(struct ox_kafka_request *r, const struct ox_access *access)
+{
+    struct oxk_describe_user_scram_credentials_response *response = r->response;
+    struct oxk_describe_user_scram_credentials_response_result *out = NULL;
+    struct oxk_access_record all = {};
+    for (size_t node = 0; node < OX_ACCESS_NODES; node++)
+        for (size_t i = 0; i < access->nodes[node].record.n_credentials; i++)
+            *OX_KAFKA_APPEND(&r->arena, &all, credentials) = access->nodes[node].record.credentials[i];
+    if (all.n_credentials)
+        qsort(all.credentials, all.n_credentials, sizeof *all.credentials, credential_compare);
+    for (size_t i = 0; i < all.n_credentials; i++) {
+        const struct oxk_access_record_credential *c = &all.credentials[i];
+        if (!out || strcmp(out->user, c->user) != 0) {
+            out = OX_KAFKA_APPEND(&r->arena, response, results);
+            *out = (struct oxk_describe_user_scram_credentials_response_result){.user = c->user};
+        }
+        *OX_KAFKA_APPEND(&r->arena, out, credential_infos) =
+            (struct oxk_describe_user_scram_credentials_response_info){c->mechanism, c->iterations};
+    }
+}
+
 static void handle_describe_credentials(struct ox_kafka_request *r)
 {
     const struct oxk_describe_user_scram_credentials_request *request = r->body;
@@ -88,12 +117,11 @@ static void handle_describe_credentials(struct ox_kafka_request *r)
     struct users users = {0};
     for (size_t i = 0; i < request->n_users; i++)
         OX_KAFKA_APPEND(&r->arena, &users, items)->user = request->users[i].name;
-    for (size_t node = 0; access && !request->n_users && node < OX_ACCESS_NODES; node++)
-        for (size_t i = 0; i < access->nodes[node].record.n_credentials; i++)
-            OX_KAFKA_APPEND(&r->arena, &users, items)->user = access->nodes[node].record.credentials[i].user;
+    if (access && !request->n_users)
+        describe_all(r, access);
     users_merge(&users);
     for (size_t i = 0; i < users.n_items; i++)
-        describe_user(r, users.items[i].user, request->n_users && users.items[i].repeated);
+        describe_user(r, users.items[i].user, users.items[i].repeated);
     ox_kafka_reply(r);
 }
 
