@@ -5,13 +5,16 @@
 
 #include "admin/admin.h"
 #include "admin/http/http.h"
+#include "auth/service.h"
 #include "base/encoding/json.h"
 #include "base/text.h"
 #include "broker/subscription/subscription_admin.h"
 #include "broker/undo/undo.h"
 #include "client/http/call.h"
+#include "kafka/acl/store.h"
 #include "kafka/fixture.h"
 #include "kafka/mirror/state/registry.h"
+#include "kafka/security/security.h"
 #include "mledger/rename.h"
 #include "transactions/transactions.h"
 
@@ -457,6 +460,74 @@ static void test_mirrors_are_described_in_slices(void **state)
     assert_true(json_array_size(t->answer) == 3 && topics == FEW + MANY && matches == 2);
 }
 
+struct access_fill {
+    struct ox_access_edit edit;
+    size_t count;
+};
+
+// Replaces everything with `count` users, who have a principal and an ACL each.
+static void access_fill_apply(struct ox_access_edit *e, struct oxk_access_record *record)
+{
+    record->n_acls = record->n_principals = 0;
+    for (size_t i = 0; i < CONTAINER_OF(e, struct access_fill, edit)->count; i++) {
+        char text[32];
+        size_t len = (size_t)snprintf(text, sizeof text, OX_ACL_USER_PREFIX "u%04zu", i);
+        const char *principal = ox_arena_strndup(e->arena, text, len), *user = principal + strlen(OX_ACL_USER_PREFIX);
+        if (ox_access_node_of(user) != e->node)
+            continue;
+        ox_access_principal_set(e->arena, record, user, "shared");
+        *OX_KAFKA_APPEND(e->arena, record, acls) = (struct oxk_access_record_acl){
+            principal, "*", "orders", OX_ACL_TOPIC, OX_ACL_LITERAL, OX_ACL_READ, OX_ACL_ALLOW, "", NULL};
+    }
+}
+
+static size_t access_peak(struct scene *t, const char *list, size_t count)
+{
+    OX_CLEANUP(ox_arena_fini)
+    struct ox_arena arena;
+    ox_arena_init(&arena, SIZE_MAX);
+    struct access_fill fill = {.edit = {.arena = &arena, .change = access_fill_apply}, .count = count};
+    rig_op(&t->w.rig, &fill.edit.op);
+    ox_access_edit(t->w.kafka.access, &fill.edit);
+    assert_int_equal(rig_wait(&t->w.rig, &fill.edit.op), OX_OK);
+    OX_CLEANUP(ox_free_ptr)
+    char *target = ox_asprintf("/admin/v2/kafka/%s", list);
+    size_t peak = scene_get(t, target);
+    assert_int_equal(scene_count(t, list), count);
+    assert_int_equal(ox_json_int(t->answer, "total"), count);
+    return peak;
+}
+
+static void test_acls_and_users_are_listed_in_slices(void **state)
+{
+    struct scene *t = *state;
+    struct rig *rig = &t->w.rig;
+    static const char users[] = "me:$apr1$salt$dIQSC7CZVMfwYUarWFsjy0\n";
+    struct ox_auth_config config = {
+        .passwords = ox_passwords_new(users, strlen(users), NULL), .anonymous_role = ox_strdup("me"), .authorize = true};
+    struct ox_access access = {.acls.match = ox_kafka_acls_match};
+    struct ox_op op;
+    rig->shard.auth = ox_auth_new(rig->loop, &config);
+    ox_auth_set_roles(rig->shard.auth, "me", "");
+    t->w.kafka.access = &access;
+    rig_op(rig, &op);
+    ox_access_open(&access, &op, rig->meta, rig->shard.auth);
+    assert_int_equal(rig_wait(rig, &op), OX_OK);
+    static const char *const lists[] = {"acls", "users"};
+    for (size_t i = 0; i < OX_COUNT(lists); i++) {
+        size_t few = access_peak(t, lists[i], FEW);
+        assert_in_range(access_peak(t, lists[i], MANY), 1, 2 * few);
+    }
+    rig_op(rig, &op);
+    ox_access_close(&access, &op);
+    assert_int_equal(rig_wait(rig, &op), OX_OK);
+    t->w.kafka.access = NULL;
+    rig_op(rig, &op);
+    ox_auth_close(rig->shard.auth, &op);
+    rig->shard.auth = NULL;
+    assert_int_equal(rig_wait(rig, &op), OX_OK);
+}
+
 #define SCENE_TEST(test) cmocka_unit_test_setup_teardown(test, scene_setup, scene_teardown)
 
 int main(void)
@@ -474,6 +545,7 @@ int main(void)
         SCENE_TEST(test_mirrors_are_described_in_slices),
         SCENE_TEST(test_a_namespace_clears_and_unsubscribes_its_topics_side_by_side),
         SCENE_TEST(test_open_transactions_of_pulsar_are_listed_in_slices),
+        SCENE_TEST(test_acls_and_users_are_listed_in_slices),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -77,22 +77,27 @@ static bool change_read(struct access_job *job, const json_t *list, struct oxk_a
 
 // ---- listing
 
-// Adds a row for each ACL, however many origins it has.
-static void acls_add_rows(struct access_job *job, struct oxk_access_record *found, bool is_list)
+static json_t *acl_describe(struct access_job *job, const void *acls, size_t i)
 {
+    const struct oxk_access_record_acl *acl = (const struct oxk_access_record_acl *)acls + i;
+    return json_pack("{s:o, s:o, s:s, s:o, s:s, s:s, s:s, s:s*, s:s*}", "principal", access_string(acl->principal),
+                     "host", access_string(acl->host), "resourceType", ox_acl_resource_name(acl->resource), "name",
+                     access_string(acl->name), "patternType", pattern_name(acl->pattern), "operation",
+                     ox_acl_operation_name(acl->operation), "permission", permission_name(acl->permission), "mirror",
+                     *acl->origin ? acl->origin : NULL, "warning", ox_kafka_acl_doubt(job->server->shard->auth, acl));
+}
+
+// Gives the answer a row for each ACL, however many origins it has. The ACLs are copied.
+static void acls_set_rows(struct access_job *job, struct oxk_access_record *found, bool is_list)
+{
+    struct oxk_access_record kept = {};
     ox_acls_sort(found);
     for (size_t i = 0; i < found->n_acls; i++) {
         const struct oxk_access_record_acl *acl = &found->acls[i];
-        if ((i && !ox_acl_compare(acl, acl - 1)) || (is_list && !access_list_admits(job, acl->principal, acl->name)))
-            continue;
-        json_array_append_new(
-            job->rows,
-            json_pack("{s:o, s:o, s:s, s:o, s:s, s:s, s:s, s:s*, s:s*}", "principal", access_string(acl->principal),
-                      "host", access_string(acl->host), "resourceType", ox_acl_resource_name(acl->resource), "name",
-                      access_string(acl->name), "patternType", pattern_name(acl->pattern), "operation",
-                      ox_acl_operation_name(acl->operation), "permission", permission_name(acl->permission), "mirror",
-                      *acl->origin ? acl->origin : NULL, "warning", ox_kafka_acl_doubt(job->server->shard->auth, acl)));
+        if ((!i || ox_acl_compare(acl, acl - 1)) && (!is_list || access_list_admits(job, acl->principal, acl->name)))
+            *OX_KAFKA_APPEND(job->arena, &kept, acls) = ox_acl_copy(job->arena, acl);
     }
+    job->lazy = (struct access_rows){.make = acl_describe, .items = kept.acls, .count = kept.n_acls};
 }
 
 static bool filters_select(const struct oxk_access_record *filters, const struct oxk_access_record_acl *acl)
@@ -140,7 +145,7 @@ static ox_step list_answer(struct ox_seq *s)
     if (!filter_read(job, query, &filters) || !access_is_intact(job))
         return OX_FINISH(s, OX_OK);
     struct oxk_access_record found = acls_select(job, &filters, true);
-    acls_add_rows(job, &found, true);
+    acls_set_rows(job, &found, true);
     return access_answer_list(job, "acls", OX_ACL_ALTER, ox_auth_authorizes(job->server->shard->auth) ? NULL : OFF);
 }
 
@@ -175,9 +180,12 @@ static ox_step create_answer(struct ox_seq *s)
     for (size_t i = 0; i < response->n_results; i++)
         if (!access_succeeded(job, response->results[i].error_code, response->results[i].error_message))
             return OX_FINISH(s, OX_OK);
-    OX_JSON_EACH(job->rows, row)
-        if (ox_json_text(row, "warning"))
-            admin_warn(job->r, ox_json_text(row, "warning"));
+    const struct oxk_access_record_acl *acls = job->lazy.items;
+    for (size_t i = 0; i < job->lazy.count; i++) {
+        const char *doubt = ox_kafka_acl_doubt(job->server->shard->auth, &acls[i]);
+        if (doubt)
+            admin_warn(job->r, doubt);
+    }
     return access_answer(job, "acls");
 }
 
@@ -197,7 +205,7 @@ static ox_step create_call(struct ox_seq *s)
         *OX_KAFKA_APPEND(job->arena, request, creations) = (struct oxk_create_acls_request_creation){
             acl->resource, acl->name, acl->pattern, acl->principal, acl->host, acl->operation, acl->permission};
     }
-    acls_add_rows(job, &wanted, false);
+    acls_set_rows(job, &wanted, false);
     return access_call(job, OX_KAFKA_API_CREATE_ACLS, request, create_answer);
 }
 
@@ -235,15 +243,17 @@ static ox_step adopt_answer(struct ox_seq *s)
     struct adoption *a = job->state;
     if (!access_edit_succeeded(job))
         return OX_FINISH(s, OX_OK);
+    struct oxk_access_record all = {};
     for (size_t node = 0; node < OX_ACCESS_NODES; node++)
-        acls_add_rows(job, &a->adopted[node], false);
-    if (json_array_size(job->rows) == 0) {
+        for (size_t i = 0; i < a->adopted[node].n_acls; i++)
+            *OX_KAFKA_APPEND(job->arena, &all, acls) = a->adopted[node].acls[i];
+    acls_set_rows(job, &all, false);
+    if (job->lazy.count == 0) {
         admin_fail(job->r, HTTP_NOT_FOUND,
                    "no ACL is a copy by the mirror %s; 'oxbowctl acls list' shows their mirrors", a->mirror);
         return OX_FINISH(s, OX_OK);
     }
-    ox_audit_note(admin_values(job->r), "copiedAcls", a->mirror, json_integer((json_int_t)json_array_size(job->rows)),
-                  json_integer(0));
+    ox_audit_note(admin_values(job->r), "copiedAcls", a->mirror, json_integer((json_int_t)job->lazy.count), json_integer(0));
     return access_answer(job, "acls");
 }
 
@@ -316,7 +326,7 @@ static ox_step delete_answer(struct ox_seq *s)
                                                                                           NULL};
         }
     }
-    acls_add_rows(job, &removed, false);
+    acls_set_rows(job, &removed, false);
     return access_answer(job, "acls");
 }
 
@@ -332,7 +342,7 @@ static ox_step delete_call(struct ox_seq *s)
     struct oxk_access_record found = acls_select(job, &filters, false);
     delete_warn_of_copies(job, &found);
     if (dry_run) {
-        acls_add_rows(job, &found, false);
+        acls_set_rows(job, &found, false);
         return access_answer(job, "acls");
     }
     struct oxk_delete_acls_request *request = access_alloc(job, sizeof *request);

@@ -10,6 +10,17 @@
 
 #define ACCESS_TEXT_BYTES_MAX 32767u // of a string in Kafka's protocol
 
+struct access_job;
+
+// Rows of an answer that are made while it is written, over several loop iterations.
+struct access_rows {
+    // A new row, or NULL after a refusal. The stored records may have changed since the last call.
+    json_t *(*make)(struct access_job *job, const void *items, size_t i);
+    const void *items; // live as long as the job
+    size_t count;
+    size_t made; // private
+};
+
 struct access_job {
     struct ox_seq seq;
     struct admin_request *r;
@@ -19,6 +30,7 @@ struct access_job {
     void *state;                      // for the steps
     struct principal_edit *principal; // private to principals.c
     json_t *rows;                     // of the answer
+    struct access_rows lazy;          // if set, the answer has these instead of `rows`
     int64_t total, limit;             // of a list
     ox_step_fn first;                 // private
 };

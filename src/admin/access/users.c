@@ -82,13 +82,15 @@ json_t *access_principal_describe(const char *name)
     return name ? json_sprintf(OX_ACL_USER_PREFIX "%s", name) : NULL;
 }
 
-static json_t *user_describe(const struct access_job *job, const char *user, unsigned mechanisms)
+// `keys` has at least the user's credentials.
+static json_t *user_describe_with(const struct access_job *job, const char *user, const struct oxk_access_record *keys,
+                                  unsigned mechanisms)
 {
     const struct ox_auth *auth = job->server->shard->auth;
     const struct oxk_access_record *record = user_record(job, user);
     json_t *credentials = json_array();
     for (enum ox_sasl_mechanism mechanism = OX_SASL_SCRAM_256; mechanism <= OX_SASL_SCRAM_512; mechanism++) {
-        const struct oxk_access_record_credential *c = ox_access_credential_find(record, user, (int)mechanism);
+        const struct oxk_access_record_credential *c = ox_access_credential_find(keys, user, (int)mechanism);
         if (c && mechanisms & 1U << mechanism)
             json_array_append_new(credentials, access_credential_describe(c));
     }
@@ -97,11 +99,17 @@ static json_t *user_describe(const struct access_job *job, const char *user, uns
     bool superuser = ox_auth_decide(auth, &who, &(struct ox_auth_request){.action = OX_AUTH_SUPERUSER}, NULL);
     const char *principal = ox_access_principal_find(record, user), *doubt = access_user_doubt(job, user);
     size_t acls = user_count_acls(job, user) + (principal ? user_count_acls(job, principal) : 0);
-    if (!doubt && principal && !user_mechanisms(job, user) && !ox_passwords_have(ox_auth_config_get(auth)->passwords, user))
+    if (!doubt && principal && !ox_access_credential_find(keys, user, OX_ACCESS_ANY_MECHANISM) &&
+        !ox_passwords_have(ox_auth_config_get(auth)->passwords, user))
         doubt = "this user has no password; its principal applies to any other login with this name";
     return json_pack("{s:o, s:o, s:I, s:b, s:o*, s:s*}", "name", access_string(user), "credentials", credentials,
                      "acls", (json_int_t)acls, "superuser", superuser, "principal",
                      access_principal_describe(principal), "warning", doubt);
+}
+
+static json_t *user_describe(const struct access_job *job, const char *user, unsigned mechanisms)
+{
+    return user_describe_with(job, user, user_record(job, user), mechanisms);
 }
 
 json_t *access_user_describe(const struct access_job *job, const char *user)
@@ -127,6 +135,36 @@ static void list_add_users(struct access_job *job, const struct oxk_access_recor
             (struct oxk_access_record_credential){.user = record->principals[i].user};
 }
 
+struct listed_user {
+    const char *name;
+    struct oxk_access_record keys; // only the names, mechanisms and iterations of its credentials
+};
+
+static json_t *list_describe(struct access_job *job, const void *users, size_t i)
+{
+    const struct listed_user *user = (const struct listed_user *)users + i;
+    return access_is_intact(job) ? user_describe_with(job, user->name, &user->keys, BOTH_MECHANISMS) : NULL;
+}
+
+// Copies what the rows need, because a search for each user's credentials would walk its whole node.
+static void list_set_rows(struct access_job *job, const struct oxk_access_record *sorted)
+{
+    struct listed_user *users = access_alloc(job, (sorted->n_credentials + 1) * sizeof *users), *user = NULL;
+    job->lazy = (struct access_rows){.make = list_describe, .items = users};
+    for (size_t i = 0; i < sorted->n_credentials; i++) {
+        const struct oxk_access_record_credential *c = &sorted->credentials[i];
+        if (!i || credential_compare(c, c - 1)) {
+            bool is_listed = access_list_admits(job, c->user, ox_auth_find_principal(job->server->shard->auth, c->user));
+            user = is_listed ? &users[job->lazy.count++] : NULL;
+            if (user)
+                user->name = ox_kafka_strdup(&job->call.request, c->user);
+        }
+        if (user && ox_sasl_is_scram(c->mechanism))
+            *OX_KAFKA_APPEND(job->arena, &user->keys, credentials) = (struct oxk_access_record_credential){
+                .user = user->name, .mechanism = c->mechanism, .iterations = c->iterations};
+    }
+}
+
 static ox_step list_answer(struct ox_seq *s)
 {
     struct access_job *job = access_job_of(s);
@@ -138,12 +176,7 @@ static ox_step list_answer(struct ox_seq *s)
         list_add_users(job, &access->nodes[node].record, &all);
     if (all.n_credentials)
         qsort(all.credentials, all.n_credentials, sizeof *all.credentials, credential_compare);
-    for (size_t i = 0; i < all.n_credentials; i++) {
-        const struct oxk_access_record_credential *c = &all.credentials[i];
-        if ((!i || credential_compare(c, c - 1)) &&
-            access_list_admits(job, c->user, ox_auth_find_principal(job->server->shard->auth, c->user)))
-            json_array_append_new(job->rows, user_describe(job, c->user, BOTH_MECHANISMS));
-    }
+    list_set_rows(job, &all);
     return access_answer_list(job, "users", OX_ACL_ALTER, access ? NULL : OFF);
 }
 
