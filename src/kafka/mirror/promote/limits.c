@@ -366,8 +366,10 @@ static ox_step comparison_ask_here(struct ox_seq *s)
     }
     json_t *args = request_args(VERB_CHECK_GROUPS, c->check->mirror, 0, OX_PROMOTION_MS * OX_MS);
     json_t *groups = ox_json_object_at(args, "limits");
-    for (size_t i = 0; i < c->request.n_resources; i++) // the last request was for the groups
-        json_object_set_new(groups, c->request.resources[i].resource_name, json_true());
+    if (c->check->plan)
+        OX_MAP_EACH_OF(&c->check->plan->homes.groups, const struct relayed, node, group)
+            if (group->promoting)
+                json_object_set_new(groups, group->name, json_true());
     ox_seq_bind(s, &c->brokers.op, "mirror.limits.brokers");
     ox_peer_call_everywhere(c->all->shard, &c->brokers, &ox_mirror_promotion_service, c->all->server, args);
     return OX_WAIT(s, comparison_judge);
