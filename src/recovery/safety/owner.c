@@ -177,7 +177,7 @@ static void owner_catch_up(struct ox_generations *g, struct ox_op *op, uint32_t 
 static void owner_advance(struct ox_generations *g, struct ox_op *op, uint32_t slot)
 {
     struct owner *o = CONTAINER_OF(g, struct owner, generations);
-    if (o->ending || o->meta->stale || owner_get_place(o, slot)->listing == OWNER_LISTED) {
+    if (o->ending || o->meta->stale || op->loop->dead || owner_get_place(o, slot)->listing == OWNER_LISTED) {
         owner_submit(o, slot, request_new(op, true));
         return;
     }
@@ -407,6 +407,8 @@ static void owner_tick(struct ox_timer *timer)
 {
     struct owner *o = CONTAINER_OF(timer, struct owner, timer);
     bool slow = ++o->ticks % OWNER_SLOW_TICKS == 0;
+    for (size_t i = 0; o->router->loop->dead && i < o->place_count; i++)
+        place_release_early(o->places[i], OX_E_SHUTDOWN);
     if (o->router->loop->dead || o->distrusted)
         return;
     owner_upkeep(o);
