@@ -8,8 +8,6 @@
 #include "kafka/quotas/quotas.h"
 #include "kafka/security/permit.h"
 
-#define ROWS_A_TURN 256u
-
 struct access_job *access_job_of(struct ox_seq *s)
 {
     return CONTAINER_OF(s, struct access_job, seq);
@@ -176,46 +174,37 @@ static json_t *row_get(struct access_job *job, const void *, size_t i)
     return json_incref(json_array_get(job->rows, i));
 }
 
+static json_t *row_make(struct admin_list *printing, size_t i)
+{
+    struct access_job *job = CONTAINER_OF(printing, struct access_job, printing);
+    return job->lazy.make(job, job->lazy.items, i);
+}
+
 static ox_step answer_write(struct ox_seq *s)
 {
     struct access_job *job = access_job_of(s);
-    struct access_rows *rows = &job->lazy;
-    for (size_t end = OX_MIN(rows->count, rows->made + ROWS_A_TURN); rows->made < end; rows->made++) {
-        json_auto_t *row = rows->make(job, rows->items, rows->made);
-        if (job->r->answered)
-            return OX_FINISH(s, OX_OK);
-        admin_adds(job->r, rows->made ? "," : "");
-        admin_add_json(job->r, row);
-    }
-    if (rows->made < rows->count)
-        return OX_SLEEP(s, 0, answer_write);
-    admin_adds(job->r, "]}");
-    admin_added(job->r, HTTP_OK, "application/json");
-    return OX_FINISH(s, OX_OK);
+    if (job->lazy.reads_store && !access_is_intact(job))
+        return OX_FINISH(s, OX_OK);
+    return admin_list_continue(job->r, &job->printing) ? OX_SLEEP(s, 0, answer_write) : OX_FINISH(s, OX_OK);
 }
 
-static ox_step answer_rows(struct access_job *job, const char *member)
+static ox_step answer_rows(struct access_job *job, json_t *take_head, const char *member)
 {
     if (!job->lazy.make)
         job->lazy = (struct access_rows){.make = row_get, .count = json_array_size(job->rows)};
-    admin_addf(job->r, "\"%s\":[", member);
+    job->printing = (struct admin_list){.item = row_make, .count = job->lazy.count};
+    admin_list_begin(job->r, take_head, member);
     return OX_GOTO(&job->seq, answer_write);
 }
 
 ox_step access_answer_list(struct access_job *job, const char *member, enum ox_acl_operation change, const char *off)
 {
     bool may_change = !off && ox_kafka_may(&job->call.request, change, OX_ACL_CLUSTER, NULL);
-    admin_addf(job->r, "{\"total\":%lld,\"mayChange\":%s,", (long long)job->total, may_change ? "true" : "false");
-    if (off) {
-        admin_adds(job->r, "\"warning\":");
-        admin_add_text(job->r, off);
-        admin_adds(job->r, ",");
-    }
-    return answer_rows(job, member);
+    json_t *head = json_pack("{s:I, s:b, s:s*}", "total", (json_int_t)job->total, "mayChange", may_change, "warning", off);
+    return answer_rows(job, head, member);
 }
 
 ox_step access_answer(struct access_job *job, const char *member)
 {
-    admin_adds(job->r, "{");
-    return answer_rows(job, member);
+    return answer_rows(job, json_object(), member);
 }

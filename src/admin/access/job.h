@@ -4,6 +4,7 @@
 #ifndef ADMIN_ACCESS_JOB_H
 #define ADMIN_ACCESS_JOB_H
 
+#include "admin/http/list.h"
 #include "admin/rest/request.h"
 #include "kafka/acl/store.h"
 #include "kafka/server/local.h"
@@ -14,11 +15,11 @@ struct access_job;
 
 // Rows of an answer that are made while it is written, over several loop iterations.
 struct access_rows {
-    // A new row, or NULL after a refusal. The stored records may have changed since the last call.
+    // A new row. The stored records may have changed since the last call.
     json_t *(*make)(struct access_job *job, const void *items, size_t i);
     const void *items; // live as long as the job
     size_t count;
-    size_t made; // private
+    bool reads_store; // `make` does, so a node that is damaged meanwhile fails the answer
 };
 
 struct access_job {
@@ -32,6 +33,7 @@ struct access_job {
     json_t *rows;                     // of the answer
     struct access_rows lazy;          // if set, the answer has these instead of `rows`
     int64_t total, limit;             // of a list
+    struct admin_list printing;       // private
     ox_step_fn first;                 // private
 };
 

@@ -143,14 +143,14 @@ struct listed_user {
 static json_t *list_describe(struct access_job *job, const void *users, size_t i)
 {
     const struct listed_user *user = (const struct listed_user *)users + i;
-    return access_is_intact(job) ? user_describe_with(job, user->name, &user->keys, BOTH_MECHANISMS) : NULL;
+    return user_describe_with(job, user->name, &user->keys, BOTH_MECHANISMS);
 }
 
 // Copies what the rows need, because a search for each user's credentials would walk its whole node.
 static void list_set_rows(struct access_job *job, const struct oxk_access_record *sorted)
 {
     struct listed_user *users = access_alloc(job, (sorted->n_credentials + 1) * sizeof *users), *user = NULL;
-    job->lazy = (struct access_rows){.make = list_describe, .items = users};
+    job->lazy = (struct access_rows){.make = list_describe, .items = users, .reads_store = true};
     for (size_t i = 0; i < sorted->n_credentials; i++) {
         const struct oxk_access_record_credential *c = &sorted->credentials[i];
         if (!i || credential_compare(c, c - 1)) {
