@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "admin/http/list.h"
 #include "admin/kafka/figures.h"
 #include "admin/kafka/handlers.h"
 #include "admin/kafka/listener.h"
@@ -38,7 +39,9 @@ struct job {
     struct ox_kafka_group_change change;
     struct ox_peer_call peers;
     struct ox_op topic_read;
-    json_t *offsets; // of the group in one topic, by partition; -1 for none
+    json_t *offsets;    // of the group in one topic, by partition; -1 for none
+    json_t *partitions; // of the response
+    struct admin_list printing;
     struct ox_arena arena;
     ox_step_fn first;
     size_t added;       // groups of the report that are in the response
@@ -97,6 +100,7 @@ static void job_done(struct ox_seq *s, enum ox_err err)
     json_decref(job->report.groups);
     json_decref(job->reset.rows);
     json_decref(job->offsets);
+    json_decref(job->partitions);
     json_decref(job->peers.result);
     admin_bounds_fini(&job->bounds);
     ox_kafka_viewer_fini(&job->viewer);
@@ -230,6 +234,29 @@ static ox_step job_answer_groups(struct job *job, const char *beginning, const c
     return OX_SLEEP(&job->seq, 0, job_write_groups);
 }
 
+// Each is freed as soon as it is printed, because that takes time too.
+static json_t *job_take_partition(struct admin_list *printing, size_t index)
+{
+    json_t *partitions = CONTAINER_OF(printing, struct job, printing)->partitions;
+    json_t *partition = json_incref(json_array_get(partitions, index));
+    json_array_set_new(partitions, index, json_null());
+    return partition;
+}
+
+static ox_step job_write_partitions(struct ox_seq *s)
+{
+    struct job *job = job_of(s);
+    return admin_list_continue(job->r, &job->printing) ? OX_SLEEP(s, 0, job_write_partitions) : OX_FINISH(s, OX_OK);
+}
+
+// Answers with the members of an object, and then job->partitions.
+static ox_step job_answer_partitions(struct job *job, json_t *take_head)
+{
+    admin_list_begin(job->r, take_head, "partitions");
+    job->printing = (struct admin_list){.item = job_take_partition, .count = json_array_size(job->partitions)};
+    return OX_SLEEP(&job->seq, 0, job_write_partitions);
+}
+
 // ---- list
 
 static ox_step list_start(struct ox_seq *s);
@@ -283,10 +310,18 @@ static ox_step describe_answer(struct ox_seq *s)
 {
     struct job *job = job_of(s);
     json_t *group = json_array_get(job->report.groups, 0);
+    job->partitions = rows_sorted(json_object_get(group, "partitions"));
+    json_object_del(group, "partitions");
+    return job_answer_partitions(job, json_incref(group));
+}
+
+static ox_step describe_add_lag(struct ox_seq *s)
+{
+    struct job *job = job_of(s);
+    json_t *group = json_array_get(job->report.groups, 0);
     admin_group_add_lag(group, &job->bounds);
     admin_group_add_seconds(group, &job->bounds);
-    json_object_set_new(group, "partitions", rows_sorted(json_object_get(group, "partitions")));
-    return job_answer(job, json_incref(group));
+    return OX_SLEEP(s, 0, describe_answer);
 }
 
 static ox_step describe_find_bounds(struct ox_seq *s)
@@ -296,7 +331,7 @@ static ox_step describe_find_bounds(struct ox_seq *s)
         return OX_FINISH(s, s->err ? s->err : OX_E_NOT_FOUND);
     admin_bounds_want_group(&job_of(s)->bounds, group);
     job_find_bounds(job_of(s));
-    return OX_WAIT(s, describe_answer);
+    return OX_THEN(s, describe_add_lag);
 }
 
 static ox_step describe_start(struct ox_seq *s)
@@ -335,10 +370,12 @@ static void groups_remove(struct admin_request *r)
 static ox_step reset_answer(struct ox_seq *s)
 {
     struct job *job = job_of(s);
-    json_t *rows = rows_sorted(job->reset.rows);
-    return job_answer(job, json_pack("{s:s, s:b, s:o*, s:o, s:o*}", "group", job->group_id, "executed",
-                                     job->reset.execute, "share", job->change.shares ? json_true() : NULL, "partitions",
-                                     rows, "plan", job->reset.execute ? NULL : admin_reset_plan(rows)));
+    job->partitions = rows_sorted(job->reset.rows);
+    json_array_clear(job->reset.rows);
+    json_t *head = json_pack("{s:s, s:b, s:o*, s:o*}", "group", job->group_id, "executed", job->reset.execute, "share",
+                             job->change.shares ? json_true() : NULL, "plan",
+                             job->reset.execute ? NULL : admin_reset_plan(job->partitions));
+    return job_answer_partitions(job, head);
 }
 
 static struct oxk_offsets_record reset_record(struct job *job, const json_t *row)
@@ -380,11 +417,11 @@ static ox_step reset_commit(struct ox_seq *s)
     if (!admin_reset_compute(job->r, &job->reset, &job->bounds))
         return OX_FINISH(s, OX_OK);
     if (!job->reset.execute)
-        return OX_GOTO(s, reset_answer);
+        return OX_SLEEP(s, 0, reset_answer);
     if (admin_reset_is_conditional(&job->reset))
         reset_expect_report(job);
     reset_store(job);
-    return OX_WAIT(s, reset_answer);
+    return OX_THEN(s, reset_answer);
 }
 
 static ox_step reset_find_bounds(struct ox_seq *s)
