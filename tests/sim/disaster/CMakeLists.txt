@@ -8,7 +8,7 @@ foreach(name coverage restore scenarios)
     target_link_libraries(test_sim_disaster_${name} PRIVATE sim_disaster ox_strict ox_pkg_cmocka)
 endforeach()
 ox_test(NAME sim.disasters LABELS release extended TIMEOUT 900 COMMAND test_sim_disaster_coverage)
-# 3984 moves a schema ledger that a restore has closed with an unreadable last entry.
+# 3984 verifies a schema ledger that a restore has closed with an unreadable last entry.
 ox_test(NAME sim.disasters.regressions LABELS release TIMEOUT 300
     COMMAND oxsim --disasters --seeds 3983-3985 --once --without all --with fast-writes)
 ox_test(NAME sim.disasters.soak LABELS release soak TIMEOUT 1800

@@ -264,8 +264,7 @@ static ox_step copy_source_counted(struct ox_seq *q)
     if (c->real_entries > c->entries)
         ox_info(c->d->st->p.log, "storage.copy.longer", "log=\"%s\" ledger=%lld recorded=%lld entries=%lld", c->log,
                 (long long)c->from.id, (long long)c->entries, (long long)c->real_entries);
-    bool has_count = (c->kind == OX_ML_KIND_DATA || c->kind == OX_ML_KIND_SCHEMA) && c->entries > 0;
-    bool may_shorten = has_count && !c->expected; // a digest covers the surplus
+    bool may_shorten = data_has_count(c->kind, c->entries) && !c->expected; // a digest covers the surplus
     return may_shorten ? copy_read_surplus(c, c->entries) : OX_GOTO(q, copy_find);
 }
 

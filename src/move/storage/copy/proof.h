@@ -60,6 +60,13 @@ struct data_proof {
 // upload is late, so a peek waits for it first.
 enum ox_open_mode data_next_open_mode(const struct ox_place *place, enum ox_open_mode mode);
 
+// True if the record of such a ledger says how many entries count. Later ones, which a restore can leave unreadable,
+// are served to nobody.
+static inline bool data_has_count(enum ox_ml_kind kind, int64_t entries)
+{
+    return (kind == OX_ML_KIND_DATA || kind == OX_ML_KIND_SCHEMA) && entries > 0;
+}
+
 // The inputs for the primary location of a ledger that a walk has found. They borrow from log and f. To prove a copy,
 // change `where`.
 struct data_proof data_proof_of(struct ox_storage *st, const char *log, const struct ox_ml_found *f);

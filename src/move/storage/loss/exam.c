@@ -201,7 +201,7 @@ static ox_step exam_proved(struct ox_seq *s)
     const struct data_proof *p = &e->proof;
     const struct ox_router *router = p->st->p.router;
     struct ox_place *place = p->where.place < router->count ? ox_router_place(router, p->where.place) : NULL;
-    e->longer = p->kind == OX_ML_KIND_DATA && p->entries > 0 && p->scan.count > p->entries;
+    e->longer = data_has_count(p->kind, p->entries) && p->scan.count > p->entries;
     if (e->served_only && e->longer && p->digest && ox_ml_is_unreadable(s->err)) { // the digest covers those entries too
         e->proof.digest = NULL;
         return OX_GOTO(s, exam_prove);
@@ -231,7 +231,7 @@ static ox_step exam_prove(struct ox_seq *s)
     struct data_proof *p = &e->proof;
     if (p->gaps.count > 0)
         p->digest = NULL;
-    if (e->served_only && p->kind == OX_ML_KIND_DATA && p->entries > 0 && !p->digest)
+    if (e->served_only && data_has_count(p->kind, p->entries) && !p->digest)
         ox_gaps_add(&p->gaps, (struct ox_gap){p->where.id, p->entries, OX_GAP_UNCOUNTED});
     ox_seq_bind(s, &e->proof.op, "storage.exam.proof");
     data_proof_start(&e->proof);
