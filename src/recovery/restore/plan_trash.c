@@ -108,7 +108,7 @@ static char *life_dup_restored_id(const struct lives *all, const struct life *li
         return NULL;
     while ((name = strstr(name, OX_RESTORED_INFIX)))
         id = name += strlen(OX_RESTORED_INFIX);
-    return id ? ox_strndup(id, OX_UNDO_ID_BYTES - 1) : NULL;
+    return id ? ox_strndup(id, strnlen(id, OX_UNDO_ID_BYTES - 1)) : NULL;
 }
 
 // The topic and Kafka id of a log, to be freed. NULL if it is no partition with such an id.

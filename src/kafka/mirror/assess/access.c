@@ -136,7 +136,7 @@ static bool acl_allows_mirror(const struct leftover_acls *left, const struct oxk
 static void prefixes_add(struct ox_map *prefixes, const char *name)
 {
     OX_CLEANUP(ox_free_ptr)
-    char *prefix = ox_strndup(name, OX_NODE_NAME_BYTES_MAX);
+    char *prefix = ox_strndup(name, strnlen(name, OX_NODE_NAME_BYTES_MAX));
     for (size_t len = strlen(prefix); len > 0 && !notes_last(prefixes, prefix); prefix[--len] = 0)
         notes_add(prefixes, prefix, "");
     notes_add(prefixes, name, "whole");
