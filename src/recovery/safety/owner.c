@@ -174,6 +174,7 @@ static void owner_catch_up(struct ox_generations *g, struct ox_op *op, uint32_t 
 
 // A backup from before a storage was registered has no generation of it. Only the data directory's list of names can
 // tell a restore that records are missing, so nothing is acknowledged in a storage before that list has it.
+// The exception is a data directory that cannot be written, which home_advance only logs.
 static void owner_advance(struct ox_generations *g, struct ox_op *op, uint32_t slot)
 {
     struct owner *o = CONTAINER_OF(g, struct owner, generations);
